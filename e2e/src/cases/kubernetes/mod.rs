@@ -100,11 +100,8 @@ pub fn cases() -> Vec<TestCase> {
         case(REAL_DELAYS, "incident", COMBINED_PODS, incident::run),
         case(REAL_DELAYS, "scale", COMBINED_PODS, scale::run),
         case(REAL_DELAYS, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
-        TestCase {
-            name: "bench/rotation".to_owned(),
-            tag: CaseTag::Bench,
-            ..case(REAL_DELAYS, "rotation", machines::PODS, rotation_benchmark::run).exclusive(CARGO)
-        },
+        benchmark("rotation/combined", COMBINED_PODS, rotation_benchmark::combined),
+        benchmark("rotation/dedicated", machines::PODS, rotation_benchmark::dedicated),
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
         from_git("from-git/flux", from_git::with_flux),
         from_git("from-git/helm", from_git::with_helm),
@@ -157,6 +154,11 @@ fn case(setup: KubernetesSetup, name: &'static str, pods: &'static [&'static str
         }
         kafka.delete()
     })
+}
+
+fn benchmark(name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
+    let case = case(REAL_DELAYS, name, pods, body).exclusive(CARGO);
+    TestCase { name: format!("bench/{name}"), tag: CaseTag::Bench, weight: WHOLE_MACHINE, ..case }
 }
 
 fn verify_system_memory(kafka: &KafkaPods<'_>) -> Result<()> {

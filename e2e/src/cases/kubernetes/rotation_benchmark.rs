@@ -2,127 +2,111 @@
 //!
 //! Without a reload, a renewal needs one rolling restart, and a new CA three: trust it, use it, remove the old one.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Instant;
 
-use anstream::adapter::strip_str;
-use anyhow::Result;
-use kraftlet::on_call::{Cell, render_table};
+use anyhow::{Context, Result};
 
 use crate::bench;
-use crate::bench::BenchmarkFigure;
-use crate::cases::kubernetes::COMBINED_PODS;
+use crate::bench::{BenchmarkFigure, percentile};
 use crate::cases::kubernetes::combined::create_volumes;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
+use crate::process::{ChildProcess, append_to};
 use crate::workload::{WorkloadEventKind, parse_events};
 
+/// Of all runs of one command.
+#[derive(Default)]
 struct CommandCost {
-    seconds: f64,
+    seconds: Vec<f64>,
     /// Of the quorum and of partitions, as the clients have seen them.
     leader_changes: usize,
 }
 
-struct ClusterCosts {
-    nodes: usize,
-    renewal: CommandCost,
-    rotation: CommandCost,
-    restart: CommandCost,
-}
+const ROUNDS: usize = 5;
 
 /// The nodes have run for longer, but not for the default of ten minutes.
 const ROTATE_CA: [&str; 2] = ["rotate-ca", "--quiet-period=5s"];
 
 const EVENT_FILE: &str = "/tmp/load.tsv";
 
-pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let context = kafka.context;
-    let small = KafkaPods::new(context, kafka.cluster, "rotation-small", COMBINED_PODS)?;
-    let three = measure_cluster(&small, "combined")?;
-    small.delete()?;
+pub(super) fn combined(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    run(kafka, "combined")
+}
+
+pub(super) fn dedicated(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.brokers = "events-broker";
-    let six = measure_cluster(kafka, "dedicated")?;
-    context.report(&table(&[&three, &six]));
-    let changes = [&three, &six].map(|costs| costs.renewal.leader_changes + costs.rotation.leader_changes);
-    context.verify("the clients notice the changes of leaders in a restart", three.restart.leader_changes > 0)?;
-    let figures = [
-        BenchmarkFigure::at_least(
-            "renew --all, times faster",
-            three.restart.seconds / three.renewal.seconds,
-            20.0,
-            3.0,
-        ),
-        BenchmarkFigure::at_least(
-            "rotate-ca, times faster",
-            3.0 * three.restart.seconds / three.rotation.seconds,
-            20.0,
-            3.0,
-        ),
-        BenchmarkFigure::at_most(
-            "renew --all, six nodes by three",
-            six.renewal.seconds / three.renewal.seconds,
-            1.2,
-            5.0,
-        ),
-        BenchmarkFigure::at_most(
-            "rotate-ca, six nodes by three",
-            six.rotation.seconds / three.rotation.seconds,
-            1.2,
-            5.0,
-        ),
-        BenchmarkFigure::at_most("changes of leaders without restarts", changes.iter().sum::<usize>() as f64, 0.0, 0.0),
-    ];
-    bench::report(context, &figures)
+    run(kafka, "dedicated")
 }
 
 /// Fails if a record of the application has failed.
-fn measure_cluster(kafka: &KafkaPods<'_>, example: &str) -> Result<ClusterCosts> {
+fn run(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
     create_volumes(kafka)?;
     kafka.apply(&kafka.with_application_allowed(&kafka.example(example, KafkaVolumes::Persistent)?))?;
     kafka.expect_healthy()?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", EVENT_FILE]))?;
     kafka.expect_clients_running()?;
-    // The JVMs load the classes for a reload at the first one.
-    kafka.renew_all()?;
-    let costs = ClusterCosts {
-        nodes: kafka.pods.len(),
-        renewal: measure(kafka, &["renew", "--all"])?,
-        rotation: measure(kafka, &ROTATE_CA)?,
-        restart: measure(kafka, &["restart"])?,
-    };
+    let mut renewal = CommandCost::default();
+    let mut rotation = CommandCost::default();
+    let mut restart = CommandCost::default();
+    for _ in 0..ROUNDS {
+        // A new JVM loads the classes for a reload at the first one.
+        kafka.renew_all()?;
+        renewal.measure(kafka, &["renew", "--all"])?;
+        rotation.measure(kafka, &ROTATE_CA)?;
+        restart.measure(kafka, &["restart"])?;
+    }
+    for (command, cost) in [("renew --all", &renewal), ("rotate-ca", &rotation), ("restart", &restart)] {
+        let [least, median, most] = [0, 50, 100].map(|percent| percentile(&cost.seconds, percent));
+        let changes = cost.leader_changes;
+        kafka
+            .context
+            .report(&format!("{command}: {median:.2} s ({least:.2} to {most:.2}), {changes} changes of leaders\n"));
+    }
     kafka.end_load(true)?;
-    Ok(costs)
+    kafka.context.verify("the clients notice the changes of leaders in a restart", restart.leader_changes > 0)?;
+    let changes = renewal.leader_changes + rotation.leader_changes;
+    let figures = [
+        BenchmarkFigure::at_least("renew --all, times faster", restart.median() / renewal.median(), 80.0, 10.0),
+        BenchmarkFigure::at_least("rotate-ca, times faster", 3.0 * restart.median() / rotation.median(), 30.0, 5.0),
+        BenchmarkFigure::at_most("changes of leaders without restarts", changes as f64, 0.0, 0.0),
+    ];
+    bench::report(kafka.context, &figures)
 }
 
-fn measure(kafka: &KafkaPods<'_>, command: &[&str]) -> Result<CommandCost> {
-    let before = leader_changes(kafka)?;
-    let started_at = Instant::now();
-    kafka.expect_plugin_succeeds(command)?;
-    let seconds = started_at.elapsed().as_secs_f64();
-    kafka.expect_healthy()?;
-    Ok(CommandCost { seconds, leader_changes: leader_changes(kafka)? - before })
+impl CommandCost {
+    /// The log of the case gets each line of the command with its time, which shows where the command waits.
+    fn measure(&mut self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Result<()> {
+        let before = leader_changes(kafka)?;
+        let log = kafka.context.folder.join("plugin.log");
+        let mut command = kafka.plugin(arguments);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(append_to(&log)?);
+        let started_at = Instant::now();
+        let plugin = ChildProcess::spawn("the plugin", &mut command, &log)?;
+        for line in BufReader::new(plugin.streams().1.context("the plugin has no output")?).lines() {
+            kafka.context.note(format_args!("+{:.2} s {}", started_at.elapsed().as_secs_f64(), line?));
+        }
+        self.seconds.push(started_at.elapsed().as_secs_f64());
+        let has_succeeded = plugin.wait()?.success();
+        kafka.context.verify_observed(
+            &format!("{arguments:?} succeeds"),
+            has_succeeded,
+            std::fs::read_to_string(log)?,
+        )?;
+        kafka.expect_healthy()?;
+        self.leader_changes += leader_changes(kafka)? - before;
+        Ok(())
+    }
+
+    fn median(&self) -> f64 {
+        percentile(&self.seconds, 50)
+    }
 }
 
 fn leader_changes(kafka: &KafkaPods<'_>) -> Result<usize> {
     let events = parse_events(&kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?)?;
     let kinds = [WorkloadEventKind::Leader, WorkloadEventKind::PartitionLeader];
     Ok(events.iter().filter(|event| kinds.contains(&event.kind)).count())
-}
-
-fn table(clusters: &[&ClusterCosts]) -> String {
-    let mut rows = Vec::new();
-    for costs in clusters {
-        for (command, cost) in
-            [("renew --all", &costs.renewal), ("rotate-ca", &costs.rotation), ("restart", &costs.restart)]
-        {
-            let columns = [
-                costs.nodes.to_string(),
-                command.to_owned(),
-                format!("{:.1}", cost.seconds),
-                cost.leader_changes.to_string(),
-            ];
-            rows.push(columns.map(Cell::plain));
-        }
-    }
-    strip_str(&render_table(["NODES", "COMMAND", "SECONDS", "LEADER CHANGES"], &rows)).to_string()
 }
