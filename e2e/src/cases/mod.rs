@@ -19,6 +19,7 @@ pub mod upgrade;
 pub mod settings_changes;
 pub mod logins;
 pub mod kafka_tools;
+pub mod rights;
 pub mod certificates;
 pub mod certificate_oracle;
 pub mod crl_oracle;
@@ -103,6 +104,7 @@ pub fn all() -> Vec<TestCase> {
         sibling_ca::cases(),
         logins::cases(),
         kafka_tools::cases(),
+        rights::cases(),
         property_oracle::cases(),
         certificates::cases(),
         certificate_oracle::cases(),
