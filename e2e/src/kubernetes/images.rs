@@ -48,6 +48,23 @@ pub fn pause(context: &CaseContext<'_>) -> Result<PathBuf> {
     Ok(image)
 }
 
+/// Returns the archive of `localhost/clients:1`, with kcat and this kubectl.
+pub fn clients(context: &CaseContext<'_>, kubectl: &Path) -> Result<PathBuf> {
+    let image = context.folder.join("clients.tar");
+    let mut archive = archive_command(&image, "localhost/clients:1");
+    archive.args(["--cmd", "/bin/busybox,sleep,2147483647", "--user", "1000:1000", "--env", "PATH=/bin"]);
+    archive.args([
+        "/bin/busybox=/bin/busybox",
+        "/usr/bin/kcat=/bin/kcat",
+        &format!("{}=/bin/kubectl", kubectl.display()),
+    ]);
+    let mut libraries = shared_libraries(&context.folder, ["/usr/bin/kcat"])?;
+    // `ldd` fails for a static program.
+    libraries.extend(shared_libraries(&context.folder, [kubectl]).unwrap_or_default());
+    context.run(archive.args(libraries))?;
+    Ok(image)
+}
+
 /// Returns the archive of kraftlet's image, built as for a release.
 pub fn kraftlet_release(context: &CaseContext<'_>) -> Result<PathBuf> {
     let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));

@@ -21,6 +21,7 @@ pub const GIT: SystemProgram = program(&["git"], &["git"]);
 pub const STRACE: SystemProgram = program(&["strace"], &["strace"]);
 pub const SHELLCHECK: SystemProgram = program(&["shellcheck"], &["shellcheck"]);
 pub const KCAT: SystemProgram = program(&["kcat"], &["kcat"]);
+pub const TINYPROXY: SystemProgram = program(&["tinyproxy"], &["tinyproxy-bin"]);
 pub const PIP: SystemProgram = program(&["pip3"], &["python3-pip"]);
 pub const PYTHON: SystemProgram = program(&["python3"], &["python3"]);
 pub const MKFS: SystemProgram = program(&["mkfs.ext4"], &["e2fsprogs"]);

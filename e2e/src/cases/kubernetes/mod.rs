@@ -1,5 +1,6 @@
 //! kraftlet and real Kafka in the pods of a real Kubernetes. The cases share one cluster, each in its own namespace.
 
+mod access;
 mod admission;
 mod adopt;
 mod attach;
@@ -16,6 +17,7 @@ mod getting_started;
 mod guides;
 mod incident;
 mod kafka_upgrade;
+mod kubeconfigs;
 mod life;
 mod machines;
 mod mounts;
@@ -78,6 +80,7 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
+        case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
         case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
