@@ -29,5 +29,6 @@ spec:
           cd /opt/kafka/bin
           client=/run/kraftlet-client/client.properties
           options="--bootstrap-server $(sed -n 's/^bootstrap.servers=//p' $client) --command-config $client --topic orders"
+          ./kafka-topics.sh $options --create --if-not-exists
           echo 'first order' | ./kafka-console-producer.sh $options --sync
           ./kafka-console-consumer.sh $options --group shop --from-beginning --max-messages 1 --timeout-ms 60000

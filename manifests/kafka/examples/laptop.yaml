@@ -1,7 +1,7 @@
-# Three small nodes, which fit into 4 GB. Pods with the service account `shop` in the namespace `kafka` get a certificate.
+# Three small nodes, which fit into 4 GB. Pods with the service account `shop` in the namespace `kafka` may use the topic `orders`.
 cpu: 100m
 memory: 1Gi
 settings:
   clients:
     allow:
-    - {namespace: kafka, serviceAccount: shop}
+    - {namespace: kafka, serviceAccount: shop, produce: [orders], consume: [orders], groups: [shop]}
