@@ -64,6 +64,12 @@ impl ControllerReachability {
         }
     }
 
+    /// Whether the voters that accept connections are a majority, with some that may only be slow.
+    pub fn may_have_slow_majority(&self, voters: usize) -> bool {
+        let slow = self.count(ListenerState::Unresponsive);
+        slow > 0 && slow + self.count(ListenerState::HasMetadata) + self.count(ListenerState::Open) >= majority(voters)
+    }
+
     /// Whether a voter may lead unnoticed, because it rejects this agent or was not queried.
     pub fn may_hide_leader(&self, voters: usize) -> bool {
         self.count(ListenerState::Open) > 0 || self.total() < voters

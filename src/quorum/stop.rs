@@ -16,7 +16,7 @@
 //!   a controller stops, and a restart of the controllers may repair it (it does after all their certificates have
 //!   expired). So nothing blocks a dedicated controller then. A serving broker waits: without a leader no other
 //!   broker can take over its partitions, and it could not register again after a restart. If there is evidence of a
-//!   working leader nevertheless, the state counts as unknown.
+//!   working leader nevertheless, the state counts as unknown. So it does for a minute while the voters may only be slow.
 //! * A broker that does not serve (its listeners are closed, or the other brokers list it as fenced) does not wait,
 //!   unless it has just begun to fetch from the leader. Then partitions may depend on it at any moment.
 //! * Of two nodes that want to stop, the one with the lower node id goes first, and a node that is stopping already
@@ -144,7 +144,11 @@ impl StopInputs<'_> {
             QuorumState::Forming => reachability.leaderless_state(voters).0,
             state => state,
         };
+        let had_leader_lately = self.age(quorum.leader_responded_at.unwrap_or(quorum.since)) < MAX_ELECTION_TIME;
         let state = match state {
+            QuorumState::MajorityLost if had_leader_lately && reachability.may_have_slow_majority(voters) => {
+                QuorumState::Unknown
+            }
             QuorumState::Leaderless if reachability.may_hide_leader(voters) => QuorumState::Unknown,
             QuorumState::Healthy | QuorumState::Degraded if quorum.spare_voters.is_none() => QuorumState::Leaderless,
             QuorumState::Leaderless if self.age(quorum.since) >= MAX_ELECTION_TIME => QuorumState::MajorityLost,

@@ -95,6 +95,18 @@ fn lost_metadata_blocks_its_witness_and_the_peers() {
 }
 
 #[test]
+fn slow_controllers_count_as_lost_only_after_a_minute() {
+    for (letters, ago, is_blocked) in [("sss", 10, true), ("fcs", 59, true), ("sss", 60, false), ("ccs", 10, false)] {
+        let mut lost = quorum(QuorumState::MajorityLost, 0, "css");
+        lost.leader_responded_at = Some(at(NOW - ago));
+        let mut evaluator = observed(node_config(1), &lost);
+        evaluator.history.reachability =
+            ControllerReachability::of(&observed_controllers(letters), &evaluator.config.controllers);
+        assert_eq!(reasons(&stop_inputs(&evaluator)).0 == ["QuorumUnknown"], is_blocked, "{letters} {ago}");
+    }
+}
+
+#[test]
 fn controller_stops_unless_a_working_quorum_needs_it() {
     use QuorumState::*;
     for (state, ago, letters, id, want, note) in [
