@@ -14,7 +14,7 @@ use crate::faults::history::Event;
 use crate::faults::impairment::Impairment;
 use crate::faults::processes::system::ProcessSystem;
 use crate::faults::score::score;
-use crate::faults::steps::Step::{self, Begin, Diagnose, Heal, Pause, Strike};
+use crate::faults::steps::Step::{self, Begin, Diagnose, Heal, Mend, Pause, Strike};
 use crate::faults::steps::{Fault, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::harness::case::CaseContext;
@@ -73,6 +73,25 @@ pub(super) fn rejected_agents(
     driver.execute(["demo-0", "demo-1"].map(|pod| Begin(Work::Stop(pod.to_owned()))))?;
     driver.execute([Pause(EXPOSURE)])?;
     context.verify_that(claim, is_named)
+}
+
+/// One machine fails, and later the others. Two return, and the third has the only replica that Kafka may elect.
+pub(super) fn offline_partitions(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    driver.execute([Strike(kill("demo-0"))])?;
+    driver.wait_for("the partitions have two replicas in sync", |observed| {
+        (observed.partitions.iter().map(|one| one.in_sync.len()).max() == Some(2)).then_some(())
+    })?;
+    driver.execute([Strike(kill("demo-1")), Strike(kill("demo-2")), Mend(kill("demo-0")), Mend(kill("demo-1"))])?;
+    context.eventually("doctor fails, with the offline partitions and the node that they wait for", || {
+        let doctor = system.doctor()?;
+        let is_named =
+            ["no reads and no writes in", "waiting for demo-2"].iter().all(|text| doctor.stdout.contains(text));
+        wait::holds(is_named && doctor.code() == 1, || doctor.output())
+    })
 }
 
 pub(super) fn busy_machine(

@@ -74,6 +74,7 @@ pub fn cases() -> Vec<TestCase> {
         scripted("impaired/wrong-mtu", COMBINED, impairments::wrong_mtu),
         scripted("impaired/pauses", COMBINED, impairments::pauses),
         scripted("impaired/rejected-agents", COMBINED, impairments::rejected_agents),
+        scripted("impaired/offline-partitions", COMBINED, impairments::offline_partitions),
         scripted("busy-machine", COMBINED, impairments::busy_machine),
     ]
 }
