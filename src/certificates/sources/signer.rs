@@ -77,7 +77,7 @@ const SIGN_TIMEOUT: Duration = Duration::from_secs(12);
 const TRUST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay before another replica is tried. The Service has two, and does not show which one is the leader.
-const NOT_LEADER_DELAY: Duration = Duration::from_millis(50);
+const NOT_LEADER_DELAY: Duration = Duration::from_millis(1);
 const MAX_NOT_LEADER_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay between two attempts of one fetch, doubled each time.
