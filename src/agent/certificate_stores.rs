@@ -34,6 +34,8 @@ pub(crate) type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, Renewa
 /// Fetches only the trust anchors of the source; `None` if it gives them only with a new certificate.
 pub(crate) type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalError> + Send>;
 
+pub(crate) type RefreshAnchorsTask = Box<dyn FnOnce() -> Result<(), RenewalError> + Send>;
+
 /// What never changes while the agent runs.
 pub(crate) struct CertificateProfile {
     /// The certificate's name in the status and in orders.
@@ -76,6 +78,11 @@ pub(crate) trait CertificateStores {
     /// A task that fetches the trust anchors of the source; `None` if kraftlet does not write the truststore.
     fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
         Ok(None)
+    }
+
+    /// A task after which the one above returns the present trust anchors of the signer, and no cached ones.
+    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+        Err(RenewalError::new(Reason::StoreNotManaged, "kraftlet does not write this truststore: the node is attached"))
     }
 
     /// Refuses a certificate that would not work now. `in_use` is the one that it would replace.
@@ -202,6 +209,11 @@ impl CertificateStores for ManagedStores {
     fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
         Ok(Some(Box::new(move || Ok(provisioner.fetch_trust_anchors(SystemTime::now())?))))
+    }
+
+    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+        let provisioner = self.provisioner_with_ca()?;
+        Ok(Box::new(move || Ok(provisioner.source.refresh_anchors()?)))
     }
 
     fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {

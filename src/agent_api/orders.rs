@@ -21,6 +21,8 @@ pub struct AcceptedOrder {
 pub enum OrderKind {
     /// Renews a certificate: fetch, install, reload, verify. `None`: every certificate of this node.
     Renew { certificate: Option<BoundedText> },
+    /// Fetches the signer's trust anchors, and installs those that are new. The leaf stays.
+    RefreshTrust { certificate: Option<BoundedText> },
     /// Removes the trust anchors of an old CA now, instead of waiting until its leaves have expired.
     ForgetOldTrust { certificate: BoundedText },
     /// Raises the levels of Kafka's features.
@@ -95,6 +97,7 @@ macro_rules! order_paths {
 
 order_paths! { body;
     "/v1/renew", Self::Renew { .. } => Self::parse_renew(body)?;
+    "/v1/refresh-trust", Self::RefreshTrust { .. } => Self::RefreshTrust { certificate: parse_certificate(body)? };
     "/v1/forget-old-trust", Self::ForgetOldTrust { .. } => Self::parse_forget_old_trust(body)?;
     "/v1/check-features", Self::UpgradeFeatures(FeatureUpgrade::Check) => Self::UpgradeFeatures(FeatureUpgrade::Check);
     "/v1/finalize-features", Self::UpgradeFeatures(FeatureUpgrade::Finalize) =>
@@ -129,7 +132,7 @@ impl OrderKind {
 
     pub fn certificate(&self) -> Option<&BoundedText> {
         match self {
-            Self::Renew { certificate } => certificate.as_ref(),
+            Self::Renew { certificate } | Self::RefreshTrust { certificate } => certificate.as_ref(),
             Self::ForgetOldTrust { certificate } => Some(certificate),
             Self::UpgradeFeatures(_) | Self::Rebalance(_) | Self::SetLogLevel(_) => None,
         }

@@ -133,8 +133,12 @@ fn observe_nodes(
 
 /// Only the engine ends connections, and only since 0.3.0.
 fn keeps_connections(snapshot: &Snapshot) -> bool {
-    let is_earlier = ["0.1.", "0.2."].iter().any(|release| snapshot.agent.version.as_str().starts_with(release));
-    is_earlier || snapshot.agent.reload != Some(ReloadSetting::Engine)
+    !has_engine_after(snapshot, &["0.1.", "0.2."])
+}
+
+fn has_engine_after(snapshot: &Snapshot, releases: &[&str]) -> bool {
+    let is_earlier = releases.iter().any(|release| snapshot.agent.version.as_str().starts_with(release));
+    !is_earlier && snapshot.agent.reload == Some(ReloadSetting::Engine)
 }
 
 async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<Cluster, CommandError> {
@@ -177,6 +181,7 @@ fn node_store(
         pod: pod.to_owned(),
         certificate: config.name.clone(),
         fetches_on_order,
+        refreshes_trust: has_engine_after(snapshot, &["0.1.", "0.2.", "0.3."]),
         installed: trust.anchors.iter().map(|anchor| anchor.fingerprint).collect(),
         loaded: trust.loaded_anchors.iter().copied().collect(),
         former: trust.anchors.iter().filter(is_former).map(|anchor| anchor.fingerprint).collect(),

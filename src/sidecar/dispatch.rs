@@ -40,7 +40,7 @@ pub(crate) async fn dispatch(
                 let message = format!("the log level is {level} until the agent restarts");
                 progress.report(OrderState::Done, Reason::LogLevelChanged, &message);
             }
-            OrderKind::Renew { .. } | OrderKind::ForgetOldTrust { .. } => {
+            OrderKind::Renew { .. } | OrderKind::RefreshTrust { .. } | OrderKind::ForgetOldTrust { .. } => {
                 let wanted = order.kind.certificate().map(BoundedText::as_str);
                 let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted == name);
                 for (_, renewal_loop) in renewal_loops.iter().filter(|(name, _)| is_wanted(name)) {

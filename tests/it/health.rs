@@ -95,6 +95,7 @@ async fn run_orders(
         let kind = match &order.kind {
             OrderKind::Renew { certificate: None } => "renew".to_owned(),
             OrderKind::Renew { certificate: Some(name) } => format!("renew {name}"),
+            OrderKind::RefreshTrust { certificate } => format!("refresh {certificate:?}"),
             OrderKind::ForgetOldTrust { certificate } => format!("forget {certificate}"),
             OrderKind::UpgradeFeatures(upgrade) => format!("upgrade {upgrade:?}"),
             OrderKind::Rebalance(step) => format!("rebalance {step:?}"),

@@ -53,6 +53,11 @@ pub trait BundleSource: Send + Sync {
         Ok(None)
     }
 
+    /// Replaces the trust anchors that the signer's client has cached.
+    fn refresh_anchors(&self) -> Result<(), SourceError> {
+        Ok(())
+    }
+
     /// The CAs above the trust anchors that only clients get, as the source has named them last. Sends no request.
     fn client_roots(&self) -> Vec<Certificate> {
         Vec::new()

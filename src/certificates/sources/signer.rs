@@ -128,20 +128,7 @@ impl SignerClient {
     ) -> Result<(CertificateBundle, Option<ClientAccess>), SourceError> {
         let key = pki::generate_key(algorithm).map_err(key_error)?;
         let csr = Bytes::from(pki::create_key_only_csr(&key).map_err(csr_error)?);
-        let signed = block_on(async {
-            let deadline = Instant::now() + self.retry_within;
-            let mut delay = FIRST_RETRY_DELAY;
-            loop {
-                let response = self.send(Method::POST, path, csr.clone()).await;
-                let is_retryable = response.as_ref().is_err_and(SourceError::is_retryable);
-                if !is_retryable || Instant::now() + delay >= deadline {
-                    return response;
-                }
-                sleep(delay).await;
-                delay *= 2;
-            }
-        });
-        let signed = signed.map_err(runtime_error)??;
+        let signed = self.send_with_retries(&Method::POST, path, &csr)?;
         let mut chain = certificates(&signed.certificate_chain, "the certificate in the signer's response")?;
         let anchors = trust_anchors(&signed)?;
         let leaf = chain.remove(0);
@@ -152,6 +139,23 @@ impl SignerClient {
         let access = signed.client.clone();
         cache_anchors(&self.folder, CACHE_FILE, signed);
         Ok((CertificateBundle::new(key, leaf, chain, anchors), access))
+    }
+
+    fn send_with_retries(&self, method: &Method, path: &str, body: &Bytes) -> Result<SignerApiResponse, SourceError> {
+        let response = block_on(async {
+            let deadline = Instant::now() + self.retry_within;
+            let mut delay = FIRST_RETRY_DELAY;
+            loop {
+                let response = self.send(method.clone(), path, body.clone()).await;
+                let is_retryable = response.as_ref().is_err_and(SourceError::is_retryable);
+                if !is_retryable || Instant::now() + delay >= deadline {
+                    return response;
+                }
+                sleep(delay).await;
+                delay *= 2;
+            }
+        });
+        response.map_err(runtime_error)?
     }
 
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<SignerApiResponse, SourceError> {
@@ -257,6 +261,13 @@ impl BundleSource for SignerClient {
     fn fetch(&self, spec: &LeafSpec, _now: SystemTime) -> Result<CertificateBundle, SourceError> {
         let (bundle, _) = self.sign(signer_api::SIGN_PATH, spec.key_algorithm())?;
         Ok(bundle.with_anchors(spec.all_anchors(bundle.anchors().to_vec())))
+    }
+
+    fn refresh_anchors(&self) -> Result<(), SourceError> {
+        let response = self.send_with_retries(&Method::GET, signer_api::TRUST_PATH, &Bytes::new())?;
+        trust_anchors(&response)?;
+        cache_anchors(&self.folder, CACHE_FILE, response);
+        Ok(())
     }
 
     fn client_roots(&self) -> Vec<Certificate> {

@@ -37,6 +37,8 @@ pub(crate) struct NodeStore {
     pub certificate: String,
     /// Not with the source `podCertificate`: there the kubelet fetches leaves and anchors.
     pub fetches_on_order: bool,
+    /// Whether the agent can fetch and verify trust anchors without a new leaf.
+    pub refreshes_trust: bool,
     pub installed: AnchorFingerprints,
     /// Those that every channel of Kafka has loaded.
     pub loaded: AnchorFingerprints,
@@ -75,6 +77,10 @@ pub(crate) enum RotationAction {
     Signer(CaRotationOrder),
     /// A renewal also fetches the trust anchors.
     Renew {
+        pod: String,
+        certificate: String,
+    },
+    RefreshTrust {
         pod: String,
         certificate: String,
     },
@@ -132,7 +138,7 @@ impl StagePlanner<'_> {
     fn trust(&mut self, next: Fingerprint) {
         for store in &self.observed.stores {
             if !store.installed.contains(&next) {
-                self.actions.extend(store.renewal());
+                self.actions.extend(store.trust_refresh());
             }
             if !store.loaded.contains(&next) {
                 self.holds.push(store.hold("Kafka has not loaded the next CA"));
@@ -175,7 +181,7 @@ impl StagePlanner<'_> {
         }
         for store in self.observed.stores.iter().filter(|store| !store.former.is_empty()) {
             if !store.retains_former {
-                self.actions.extend(store.renewal());
+                self.actions.extend(store.trust_refresh());
             }
             if store.retains_former || store.fetches_on_order {
                 self.actions
@@ -229,6 +235,11 @@ impl NodeStore {
         self.fetches_on_order.then_some(renewal)
     }
 
+    fn trust_refresh(&self) -> Option<RotationAction> {
+        let refresh = RotationAction::RefreshTrust { pod: self.pod.clone(), certificate: self.certificate.clone() };
+        if self.refreshes_trust { self.fetches_on_order.then_some(refresh) } else { self.renewal() }
+    }
+
     fn hold(&self, cause: &str) -> RotationHold {
         RotationHold::new(&self.pod, format!("{cause} (certificate {}: {})", self.certificate, self.state))
     }
@@ -240,6 +251,9 @@ impl RotationAction {
         match self {
             Self::Renew { pod, certificate } => {
                 Some((pod, OrderKind::Renew { certificate: Some(BoundedText::new(certificate)) }))
+            }
+            Self::RefreshTrust { pod, certificate } => {
+                Some((pod, OrderKind::RefreshTrust { certificate: Some(BoundedText::new(certificate)) }))
             }
             Self::Forget { pod, certificate } => {
                 Some((pod, OrderKind::ForgetOldTrust { certificate: BoundedText::new(certificate) }))
@@ -278,6 +292,7 @@ impl fmt::Display for RotationAction {
             Self::Signer(CaRotationOrder::SignWithNext) => f.write_str("signer: issue certificates with the next CA"),
             Self::Signer(CaRotationOrder::RemoveOld) => f.write_str("signer: remove the old CA"),
             Self::Renew { pod, certificate } => write!(f, "{pod}: renew certificate {certificate}"),
+            Self::RefreshTrust { pod, certificate } => write!(f, "{pod}: fetch the CAs of certificate {certificate}"),
             Self::Forget { pod, certificate } => write!(f, "{pod}: remove the old CA of certificate {certificate}"),
             Self::Refresh { pod } => write!(f, "{pod}: update the files"),
         }
@@ -313,6 +328,7 @@ mod tests {
             pod: "kafka-0".to_owned(),
             certificate: "node".to_owned(),
             fetches_on_order: true,
+            refreshes_trust: false,
             installed: cas(trusted),
             loaded: cas(trusted),
             former: cas(&[]),
@@ -413,6 +429,8 @@ mod tests {
         let mut removed = only_node_has_old();
         let forget = "kafka-0: remove the old CA of certificate node; wait for kafka-0";
         check(&removed, &format!("Remove: kafka-0: renew certificate node; {forget}"));
+        removed.stores[0].refreshes_trust = true;
+        check(&removed, &format!("Remove: kafka-0: fetch the CAs of certificate node; {forget}"));
         removed.stores[0].retains_former = true;
         check(&removed, &format!("Remove: {forget}"));
         application(&mut removed).anchors.push(ca("old"));

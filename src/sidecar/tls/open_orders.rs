@@ -11,12 +11,13 @@ use crate::certificates::{
 use crate::cluster::ReloadSetting;
 use crate::health::OrderState;
 use crate::sidecar::tls::publish_renewal;
-use crate::sidecar::tls::renewal_executor::RenewalExecutor;
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TrustRefresh};
 
 /// Accepted orders that have not ended.
 #[derive(Default)]
 pub(crate) struct OpenOrders {
     renewals: Vec<Rc<OrderProgress>>,
+    trust_refreshes: Vec<Rc<OrderProgress>>,
     anchor_removals: Vec<Rc<OrderProgress>>,
     /// The CAs of the truststore that these orders remove.
     old_cas: AnchorFingerprints,
@@ -28,7 +29,7 @@ const MAX_OPEN_ORDERS: usize = 32;
 impl OpenOrders {
     /// Accepts or refuses an order, and returns the event for the state machine.
     pub(crate) fn accept(&mut self, executor: &RenewalExecutor, order: CertificateOrder) -> RenewalEvent {
-        if MAX_OPEN_ORDERS <= self.renewals.len() + self.anchor_removals.len() {
+        if MAX_OPEN_ORDERS <= self.renewals.len() + self.trust_refreshes.len() + self.anchor_removals.len() {
             order.progress.report_limit_exceeded();
             return RenewalEvent::Tick;
         }
@@ -36,6 +37,10 @@ impl OpenOrders {
             OrderKind::Renew { .. } => {
                 self.renewals.push(order.progress);
                 return RenewalEvent::Ordered;
+            }
+            OrderKind::RefreshTrust { .. } => {
+                executor.trust_refresh.replace(Some(TrustRefresh::Ordered));
+                self.trust_refreshes.push(order.progress);
             }
             OrderKind::ForgetOldTrust { .. } if executor.stores.profile().is_managed => {
                 executor.forgotten_anchors.replace(Some(AnchorFingerprints::new()));
@@ -74,10 +79,26 @@ impl OpenOrders {
             self.renewals.iter().for_each(|one| one.report(order_state, reason, &message));
             self.renewals.retain(|_| order_state == OrderState::Running);
         }
+        self.end_trust_refreshes(executor, state);
         match &*executor.forgotten_anchors.borrow() {
             Some(remaining) => self.old_cas.extend(remaining),
             None => self.end_anchor_removals(executor, state),
         }
+    }
+
+    /// The orders end when Kafka has loaded what was planned.
+    fn end_trust_refreshes(&mut self, executor: &RenewalExecutor, state: &RenewalState) {
+        let is_loaded = executor.planned_anchors.borrow().is_empty() && state.has_verified_truststore();
+        let refresh = executor.trust_refresh.borrow().clone();
+        let (order_state, reason, message) = match &refresh {
+            Some(TrustRefresh::Failed(error)) => (OrderState::Failed, error.reason, error.message.as_str()),
+            Some(TrustRefresh::Planned) if is_loaded => {
+                (OrderState::Done, Reason::TrustAnchorsCurrent, "Kafka trusts the present CAs of the source")
+            }
+            Some(TrustRefresh::Ordered | TrustRefresh::Planned) | None => return,
+        };
+        executor.trust_refresh.replace(None);
+        self.trust_refreshes.drain(..).for_each(|one| one.report(order_state, reason, message));
     }
 
     /// The CAs were removed from the truststore. The orders end when Kafka has loaded it, or is not running.

@@ -27,6 +27,7 @@ pub(crate) struct RenewalExecutor {
     /// If an order wants trust anchors removed that the source no longer names: these trust anchors. Empty until the
     /// next step of the CA rotation is planned.
     pub(crate) forgotten_anchors: RefCell<Option<AnchorFingerprints>>,
+    pub(crate) trust_refresh: RefCell<Option<TrustRefresh>>,
     /// The bundle that was installed last.
     in_use: RefCell<Option<CertificateBundle>>,
     /// The leaf before that one.
@@ -39,6 +40,15 @@ pub(crate) struct RenewalExecutor {
     pub(crate) verify_duration: Cell<Option<Duration>>,
 }
 
+/// How far an order to refresh the trust anchors is.
+#[derive(Clone)]
+pub(crate) enum TrustRefresh {
+    Ordered,
+    /// A step of the CA rotation was planned with the present anchors.
+    Planned,
+    Failed(RenewalError),
+}
+
 impl RenewalExecutor {
     pub(crate) fn new(context: Rc<SidecarContext>, stores: Rc<dyn CertificateStores>) -> Self {
         let in_use = stores.installed().ok().flatten();
@@ -48,6 +58,7 @@ impl RenewalExecutor {
             fetched: RefCell::default(),
             planned_anchors: RefCell::default(),
             forgotten_anchors: RefCell::default(),
+            trust_refresh: RefCell::default(),
             in_use: RefCell::new(in_use),
             previous_leaf: Cell::default(),
             verified_leaf: Cell::default(),

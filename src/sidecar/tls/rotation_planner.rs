@@ -22,7 +22,7 @@ use crate::node::peer_tls_client;
 use crate::pki::{Certificate, TlsClient};
 use crate::program::run_concurrently;
 use crate::reload::PeerProbe;
-use crate::sidecar::tls::renewal_executor::{RenewalExecutor, read_source};
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TrustRefresh, read_source};
 use crate::{agent_api, certificates, reload};
 
 /// How often peers are observed while a CA rotation is in progress.
@@ -59,7 +59,7 @@ impl RotationPlanner {
         loop {
             sleep_until(self.next_at).await;
             let had_order = executor.has_removal_order();
-            let planned = executor.plan_rotation_step().await;
+            let planned = executor.refresh_and_plan().await;
             self.next_at = Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(&executor.context));
             match planned {
                 Ok(CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_)) => {
@@ -73,7 +73,7 @@ impl RotationPlanner {
                 // An error of the source is reported by the fetch.
                 Ok(CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_)) | Err(_) => {}
             }
-            if had_order && !executor.has_removal_order() {
+            if had_order && !executor.has_removal_order() || executor.trust_refresh.borrow().is_some() {
                 return RenewalEvent::Tick;
             }
         }
@@ -83,6 +83,20 @@ impl RotationPlanner {
 impl RenewalExecutor {
     fn has_removal_order(&self) -> bool {
         self.forgotten_anchors.borrow().is_some()
+    }
+
+    async fn refresh_and_plan(&self) -> Result<CaRotationStep, RenewalError> {
+        if !matches!(*self.trust_refresh.borrow(), Some(TrustRefresh::Ordered)) {
+            return self.plan_rotation_step().await;
+        }
+        let planned = async {
+            read_source(self.stores.refresh_anchors_task()?).await?;
+            self.plan_rotation_step().await
+        };
+        let planned = planned.await;
+        self.trust_refresh
+            .replace(Some(planned.as_ref().err().cloned().map_or(TrustRefresh::Planned, TrustRefresh::Failed)));
+        planned
     }
 
     /// Plans the next step, publishes it, and stores the trust anchors that it needs.
