@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 
 fn readme() -> String {
     fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap()
@@ -9,9 +11,21 @@ fn readme() -> String {
 
 #[test]
 fn commands_print_what_the_readme_shows() {
-    trycmd::TestCases::new()
-        .register_bin("kraftlet", std::path::Path::new(env!("CARGO_BIN_EXE_kraftlet")))
-        .case("README.md");
+    trycmd::TestCases::new().register_bin("kraftlet", Path::new(env!("CARGO_BIN_EXE_kraftlet"))).case("README.md");
+}
+
+#[test]
+fn first_look_prints_its_lines() {
+    let readme = readme();
+    let blocks = Vec::from_iter(readme.split("## A first look").nth(1).unwrap().split("```"));
+    let folder = tempfile::tempdir().unwrap();
+    let mut shell = Command::new("/bin/sh");
+    shell.current_dir(&folder).env("PATH", Path::new(env!("CARGO_BIN_EXE_kraftlet")).parent().unwrap());
+    let output = shell.args(["-ec", blocks[1].strip_prefix("sh\n").unwrap()]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let mut parts = blocks[3].lines().skip(1).flat_map(|line| line.split("..."));
+    assert!(parts.try_fold(printed.as_str(), |rest, part| Some(rest.split_once(part)?.1)).is_some(), "{printed}");
 }
 
 /// These cases of e2e run the commands of the pages and sections that they name.
