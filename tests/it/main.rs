@@ -57,6 +57,8 @@ mod disruptions;
 #[cfg(test)]
 mod manifests;
 #[cfg(test)]
+mod pasted_commands;
+#[cfg(test)]
 mod platforms;
 #[cfg(test)]
 mod probes;
