@@ -14,8 +14,9 @@ use crate::supervisor::RUN_FOLDER;
 const WEIGHT: u32 = 5;
 
 /// Patterns for the steps of the demo, in their order.
-const STEPS: [&str; 7] = [
+const STEPS: [&str; 8] = [
     r"NODE +ID +ROLES +PORTS +LEAF",
+    r"a probe of /readyz",
     r"demo-\d presents a new leaf",
     r"restarting demo-\d, the quorum leader",
     r"demo-\d is the quorum leader",

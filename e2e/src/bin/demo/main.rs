@@ -19,7 +19,7 @@ use kraftlet_e2e::cluster_under_load::{ClusterUnderLoad, RECORDS_PER_SECOND};
 use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::machine::RunEnvironment;
 use kraftlet_e2e::testbed::{RELEASES, Testbed};
-use kraftlet_e2e::{machine, supervisor};
+use kraftlet_e2e::{machine, supervisor, wait};
 
 use crate::events::{EventPrinter, print_event};
 
@@ -110,6 +110,7 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
     loaded.cluster.client()?.round_trip("demo", FIRST_RECORDS)?;
     print_event(&format!("all nodes run; a client has produced and consumed {FIRST_RECORDS} records with mutual TLS"));
     print_nodes(&loaded)?;
+    print_probes(&loaded)?;
     if !arguments.brief {
         let printer = EventPrinter::start(&loaded)?;
         print_event(&format!(
@@ -128,7 +129,8 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
         drop(printer);
     }
     let summary = loaded.stop_workload_allowing_interruptions(&context)?;
-    print!("the clients have counted:\n{}", summary.lines());
+    println!("The clients have sent {} records, and have received each one once and in order.", summary.count("sent")?);
+    println!("They have tried {} new connections, and no TLS handshake was refused.", summary.count("probes")?);
     let seconds = (Timestamp::now() - started_at).get_seconds();
     println!("done in {seconds} s: no request failed, no record was lost or duplicated");
     Ok(())
@@ -158,6 +160,22 @@ fn show_pending_restart(loaded: &ClusterUnderLoad) -> Result<()> {
     let mut status = loaded.cluster.programs.command(&["status", "--all", "--settings"]);
     // The exit code is 1, because a restart is pending.
     status.arg(loaded.cluster.settings_file()).status()?;
+    Ok(())
+}
+
+/// Prints what the agent of one node answers to Kubernetes. It observes the quorum a moment later than the clients.
+fn print_probes(loaded: &ClusterUnderLoad) -> Result<()> {
+    let pod = loaded.leader()?;
+    let agent = loaded.cluster.node(&pod)?.agent()?;
+    let (checks, quorum) = wait::until(&format!("{pod} is ready"), || {
+        let response = agent.get("/readyz?verbose")?;
+        let quorum = agent.status()?["quorum"].take();
+        wait::holds(response.status == 200 && quorum["state"] == "Healthy", || response.body.clone())?;
+        Ok((response.body, quorum))
+    })?;
+    print_event(&format!("the agent of {pod} observes the quorum: {}", quorum["message"].as_str().unwrap_or_default()));
+    print_event("a probe of /readyz gets the status 200:");
+    checks.lines().for_each(|line| println!("          {line}"));
     Ok(())
 }
 
