@@ -40,7 +40,11 @@ jobs:
   # Real Kafka and Kubernetes. The cases in pods need root and micromamba. With CI=true, a skipped case fails the run.
   clusters:
     runs-on: ubuntu-24.04
-    # A hosted runner ends a job after six hours.
+    # A hosted runner ends a job after six hours, and the whole matrix takes longer.
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(inputs.options && '[0, 1, 2, 3, 4, 5]' || '[0]') }}
     timeout-minutes: ${{ inputs.options && 360 || 90 }}
     steps:
       - uses: actions/checkout@v7.0.1
@@ -57,7 +61,7 @@ jobs:
           path: ~/.cache/kraftlet
           key: kraftlet-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'e2e/kubernetes/*/go.sum', 'e2e/java/pom.xml') }}
           restore-keys: kraftlet-
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh ${OPTIONS:+"$OPTIONS"}
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh ${OPTIONS:+"$OPTIONS"} --part ${{ matrix.part }} --parts ${{ strategy.job-total }}
         env:
           OPTIONS: ${{ inputs.options }}
       - name: Make the cache readable for the action that saves it

@@ -28,6 +28,8 @@ fn run(options: &RunOptions) -> anyhow::Result<u8> {
     let mut cases = cases::all();
     cases.retain(|case| options.selects(&case.name, case.suite));
     ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
+    ensure!(options.part < options.parts.get(), "there is no part {} of {}", options.part, options.parts);
+    let cases = Vec::from_iter(cases.into_iter().skip(options.part).step_by(options.parts.get()));
     if options.list {
         runner::list(&cases);
         return Ok(0);

@@ -1,5 +1,7 @@
 //! The command line of `e2e/test.sh`.
 
+use std::num::NonZeroUsize;
+
 use clap::Parser;
 
 use crate::harness::case::CaseSuite;
@@ -30,6 +32,12 @@ pub struct RunOptions {
     /// The same as --only, for users of other test programs
     #[arg(value_name = "PATTERN")]
     pub filter: Vec<String>,
+    /// Deal the selected cases to this many machines, and run those of one
+    #[arg(long, value_name = "COUNT", default_value_t = NonZeroUsize::MIN)]
+    pub parts: NonZeroUsize,
+    /// Which of the parts to run, from 0
+    #[arg(long, value_name = "INDEX", default_value_t = 0)]
+    pub part: usize,
     /// Print the names of the cases and run none
     #[arg(long)]
     pub list: bool,
