@@ -87,8 +87,8 @@ impl<'a> ChangeReview<'a> {
         let is_stopped = self.is_stopped || stored.iter().any(|set| set.stopped_replicas().is_some());
         let found = stored.iter().map(|set| (&set.metadata.name, set.node_count() as usize));
         if is_stopped && self.has_other_nodes() && pool_sizes(&self.now) != found.collect() {
-            let message = "the number of nodes cannot change while the cluster stops, is stopped, or starts; change it in \
-                           a step of its own, while the cluster runs";
+            let message = "pools and their replicas cannot change while the cluster stops, is stopped, or starts; change \
+                           them in a step of their own, while the cluster runs";
             self.findings.push(Finding::refusal(Reason::NodeNotDrained, message));
         }
     }
