@@ -182,8 +182,8 @@ fn manifests_of_the_other_sources_are_injected() {
 #[test]
 fn new_cluster_has_the_listeners_of_the_scram_guide() {
     let (_, guide) = include_str!("../../docs/how-to/other-clients.md").split_once("## Users with passwords").unwrap();
-    let listeners = guide.split("```").nth(1).unwrap();
-    assert!(new_cluster(&["--listeners", "mtls,scram"]).contains(listeners.strip_prefix("yaml").unwrap()));
+    let listener = guide.lines().find(|line| line.contains("name: LOGIN")).unwrap();
+    assert!(new_cluster(&["--listeners", "mtls,scram"]).contains(listener));
 }
 
 #[test]

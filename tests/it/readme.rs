@@ -35,7 +35,11 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/adopt.rs"),
         include_str!("../../e2e/src/cases/kubernetes/clients.rs"),
         include_str!("../../e2e/src/cases/kubernetes/getting_started.rs"),
-        include_str!("../../e2e/src/cases/kubernetes/guides.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/guides/cas.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/guides/changes.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/guides/clients.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/guides/mod.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/rehearsal.rs"),
         include_str!("../../e2e/src/cases/kubernetes/kafka_upgrade.rs"),
         include_str!("../../e2e/src/cases/kubernetes/life.rs"),
         include_str!("../../e2e/src/cases/kubernetes/old_disk.rs"),
@@ -59,8 +63,8 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
                 section = format!("{file}#{heading}");
             }
             let is_marked = pair[0].starts_with("<!-- not run by the test: ");
-            let is_followed = is_named(&file) || is_named(&section);
-            assert!(!has_commands(pair[1]) || is_marked || is_followed, "{section} has commands that no test runs");
+            let is_followed = || is_named(&file) || is_named(&section);
+            assert!(!has_commands(pair[1]) || is_marked || is_followed(), "{section} has commands that no test runs");
         }
     }
 }

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::cache::hash_of;
-use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document, with_setting};
 use crate::process::{ChildProcess, append_to, output_of, retried};
@@ -28,6 +28,7 @@ const NAMESPACE: &str = "applications";
 const CLIENTS: &str = "clients:
   lifetime: 2m
   allow:
+  - {namespace: clients, serviceAccount: checkout, produce: [orders]}
   - {namespace: applications, serviceAccount: load}
   - {namespace: applications, serviceAccount: connect, commonName: connect}
 ";
@@ -43,11 +44,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let connect_jars = connect_jars(kafka)?;
     kafka.expect_healthy()?;
     let reader = PageReader::new(kafka)?;
-    let guide = read_page("how-to/applications.md")?.replace("namespace: default", "namespace: clients");
-    // With a longer lifetime than in the later settings, the Job would count as a client without the sidecar.
-    let guide = guide.replace("\nclients:\n", "\nclients:\n  lifetime: 2m\n");
-    reader.follow_text(&guide.replace("CN=default.", "CN=clients."))?;
     reader.edit_settings(CLIENTS)?;
+    kafka.context.eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 right, in force"))?;
+    let (_, job) = split_page("how-to/applications.md", "## 2. Annotate the pod")?;
+    reader.follow_text(&job.replace("CN=kafka.", "CN=clients."))?;
     let result = with_applications(kafka, &reader, &connect_jars.display().to_string());
     if result.is_err() {
         kafka.context.note(kafka.cluster.pods_and_logs(NAMESPACE));

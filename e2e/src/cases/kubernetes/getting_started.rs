@@ -5,6 +5,7 @@ use std::io::Write;
 use anyhow::{Context, Result};
 
 use crate::cases::kubernetes::combined::create_volumes;
+use crate::cases::kubernetes::life::delete_disks;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::BuildProfile;
 use crate::kubernetes::kafka::KafkaPods;
@@ -15,20 +16,32 @@ const NAMESPACE: &str = "kafka";
 
 const BOOTSTRAP_HOST: &str = "events-bootstrap.kafka.svc.cluster.local";
 
+type GuideSteps = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
+
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    continue_with(kafka, connect_librdkafka)
+}
+
+/// Follows the page, and takes `steps` before it removes the cluster.
+pub(super) fn continue_with(kafka: &mut KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
     let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
-    let created = create_volumes(kafka);
+    follow(kafka, steps).inspect_err(|_| kafka.context.note(kafka.cluster.pods_and_logs(NAMESPACE)))?;
     kafka.namespace = own_namespace;
-    created?;
-    let (start, removal) = split_page("getting-started.md", "## 5. Remove everything")?;
+    kafka.cluster.install(kafka.context)
+}
+
+fn follow(kafka: &KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
+    delete_disks(kafka)?;
+    create_volumes(kafka)?;
+    let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
     let reader = PageReader::new(kafka)?;
+    reader.run("kubectl config set-context --current --namespace=default\n", "")?;
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     // `images/build.sh` packs only a release binary. With another one, the image of the test replaces the first step.
     let after_build = start.split_once("## 2. ").context("the page has no second step")?.1;
     reader.follow_text(if kafka.cluster.setup.profile == BuildProfile::Release { &start } else { after_build })?;
-    connect_librdkafka(kafka, &reader)?;
-    reader.follow_text(&removal)?;
-    kafka.cluster.install(kafka.context)
+    steps(kafka, &reader)?;
+    reader.follow_text(&removal)
 }
 
 /// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.

@@ -16,8 +16,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     start_with_clients(kafka, &example)?;
 
     let reader = PageReader::new(kafka)?;
-    let (restart, finalization) = split_page("upgrade-kafka.md", "## 3. Finalize")?;
-    reader.follow_text(&restart)?;
+    reader.follow("how-to/without-helm.md#Upgrade Kafka")?;
+    let (check, finalization) = split_page("upgrade-kafka.md", "## 3. Finalize")?;
+    reader.follow_text(&check)?;
     // Nobody can confirm here, and the nodes have not been healthy for the default of ten minutes.
     let finalization = finalization.replace("--finalize\n```", "--finalize --yes --healthy-for 1s\n```");
     kafka.expect_healthy()?;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::cases::joint_stop::{CLEAN_SHUTDOWN_FILE, JOINT_STOP_LINE};
 use crate::cases::kubernetes::combined::create_volumes;
@@ -114,10 +114,8 @@ fn enlarge(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
 fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let revision = || kafka.field("statefulset", "events", "{.status.updateRevision}");
     let before = revision()?;
-    let (stop, rest) = split_page(&format!("{GUIDE}#Stop and start"), "To start it again")?;
-    let (start, rest) = rest.split_once("Without the chart").context("the guide has no command to stop")?;
-    let (stop_command, start_command) =
-        rest.split_once("The counterpart").context("the guide has no command to start")?;
+    let (stop, start) = split_page(&format!("{GUIDE}#Stop and start"), "To start it again")?;
+    let (stop_command, start_command) = split_page("how-to/without-helm.md#Stop and start", "The counterpart")?;
     reader
         .run("! kubectl scale statefulset events --replicas=0\n", "kubectl kraftlet stop events -n kafka --confirm`")?;
     expect_clean_stop(kafka, "the value stopped", || reader.follow_text(&stop))?;
@@ -129,16 +127,16 @@ fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
     kafka
         .context
         .eventually("all leaves have expired", || wait::holds(stopped_at.elapsed() > LEAF_LIFETIME, String::new))?;
-    reader.follow_text(start)?;
+    reader.follow_text(&start)?;
     expect_records(kafka, reader)?;
 
-    expect_clean_stop(kafka, "kubectl kraftlet stop", || reader.follow_text(stop_command))?;
+    expect_clean_stop(kafka, "kubectl kraftlet stop", || reader.follow_text(&stop_command))?;
     reader.run("kubectl create quota none --hard=pods=0; ! kubectl kraftlet start events --timeout 3s\n", "0 of 3")?;
     kafka
         .context
         .eventually("doctor names the quota", || reader.run("! kubectl kraftlet doctor\n", "FailedCreate...quota"))?;
     kafka.kubectl(&["delete", "quota", "none"])?;
-    reader.follow_text(start_command)
+    reader.follow_text(&start_command)
 }
 
 fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
@@ -243,7 +241,7 @@ fn delete_volumes(kafka: &KafkaPods<'_>) -> Result<()> {
     Ok(())
 }
 
-fn delete_disks(kafka: &KafkaPods<'_>) -> Result<()> {
+pub(super) fn delete_disks(kafka: &KafkaPods<'_>) -> Result<()> {
     delete_volumes(kafka)?;
     if disks(kafka).exists() {
         fs::remove_dir_all(disks(kafka))?;

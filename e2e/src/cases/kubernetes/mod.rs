@@ -82,7 +82,10 @@ pub fn cases() -> Vec<TestCase> {
         case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
         case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),
-        case(USUAL, "guides", COMBINED_PODS, guides::run).needs([GO]).needs_programs(&[apt::KCAT, apt::PIP]),
+        case(USUAL, "guides/clients", COMBINED_PODS, guides::clients::run).needs_programs(&[apt::KCAT, apt::PIP]),
+        case(USUAL, "guides/cas", COMBINED_PODS, guides::cas::run).needs_programs(&[apt::KCAT]),
+        case(USUAL, "guides/changes", COMBINED_PODS, guides::changes::run).needs([GO]).needs_programs(&[apt::KCAT]),
+        case(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.

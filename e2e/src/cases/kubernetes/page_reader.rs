@@ -76,10 +76,7 @@ impl<'a> PageReader<'a> {
     }
 
     pub(super) fn follow_text(&self, text: &str) -> Result<()> {
-        let namespace = &self.kafka.namespace;
-        let text = text
-            .replace("default.events", &format!("{namespace}.events"))
-            .replace(".default.svc", &format!(".{namespace}.svc"));
+        let text = text.replace("kafka.events", &format!("{}.events", self.kafka.namespace));
         // Text and blocks alternate.
         let parts: Vec<&str> = text.split("```").collect();
         let mut blocks = parts.as_chunks::<2>().0.iter().peekable();

@@ -9,6 +9,7 @@ use regex::Regex;
 use serde_json::json;
 
 use crate::cases::kubernetes::combined::create_volume;
+use crate::cases::kubernetes::page_reader::read_page;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::without_claims;
 use crate::process::output_of;
@@ -95,7 +96,8 @@ fn disks_on_one_machine(kafka: &KafkaPods<'_>) -> Result<()> {
 
 fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
     create_volume(kafka, "events-0")?;
-    let variable = GUIDE.lines().find(|line| line.contains("name: KAFKA_OPTS")).context("the guide has no variable")?;
+    let page = read_page("how-to/without-helm.md#Change the settings")?;
+    let variable = page.lines().find(|line| line.contains("name: KAFKA_OPTS")).context("the guide has no variable")?;
     let variable = variable.trim();
     let manifests = new_cluster(kafka, "--name events --replicas 1 --memory 1Gi")?;
     kafka.apply(&manifests.replace("        env:\n", &format!("        env:\n        {variable}\n")))?;

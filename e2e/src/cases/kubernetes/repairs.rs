@@ -8,21 +8,27 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
-use crate::cases::kubernetes::guides::FIRST_GUIDE;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, document};
 use crate::process::output_of;
 
-/// Starts three combined nodes with volumes, and writes the first record of [`FIRST_GUIDE`].
+const TOOLS: &str = "kubectl exec -i events-0 -c kafka -- /run/kraftlet/kafka";
+
+/// Starts three combined nodes with volumes, and writes the record `first order`.
 pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
     create_volumes(kafka)?;
     kafka.apply(example)?;
     kafka.expect_healthy()?;
     let reader = PageReader::new(kafka)?;
-    let (_, first_record) = split_page(FIRST_GUIDE, "## 2. ")?;
-    reader.follow_text(first_record.split_once("## 3. ").context("the page has no step 3")?.0)?;
+    reader.run(&topics_command("--create --topic orders"), "")?;
+    reader.run(&format!("echo 'first order' | {TOOLS} console-producer --topic orders --sync"), "")?;
+    expect_record(&reader)?;
     Ok(reader)
+}
+
+fn expect_record(reader: &PageReader<'_>) -> Result<()> {
+    reader.run(&format!("{TOOLS} console-consumer --topic orders --from-beginning --max-messages 1"), "first order")
 }
 
 /// Follows the guide for a damaged disk. Then two commands at once complete an interrupted replacement of a node that runs.
@@ -73,11 +79,7 @@ fn disk_id(kafka: &KafkaPods<'_>, pod: &str) -> Result<String> {
 
 /// Runs `kafka-topics.sh` in the first pod.
 fn topics_command(arguments: &str) -> String {
-    format!(
-        "kubectl exec events-0 -c kafka -- bash -c 'client=/run/kraftlet/client.properties; \
-         /opt/kafka/bin/kafka-topics.sh --bootstrap-server $(sed -n s/^bootstrap.servers=//p $client) \
-         --command-config $client {arguments}'"
-    )
+    format!("{TOOLS} topics {arguments}")
 }
 
 /// Creates an empty volume for the next claim of the pod. Returns the folder of its present volume.
@@ -105,6 +107,7 @@ pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.context.verify_observed("a quorum with a leader is not recovered", is_refused, refused.output())?;
     lose_two_disks(kafka, &example)?;
     reader.follow("how-to/lost-quorum.md")?;
+    expect_record(&reader)?;
     kafka.apply(&example)?;
     let record = kafka.field("configmap", "events", r"{.data.recovery\.json}")?;
     kafka.context.verify_observed("kubectl apply keeps the record", record.contains("complete"), record)

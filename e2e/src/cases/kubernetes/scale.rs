@@ -47,7 +47,7 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     kafka.start_clients_of_signer()?;
 
     let started_at = Instant::now();
-    PageReader::new(kafka)?.follow("scaling.md#Add nodes")?;
+    PageReader::new(kafka)?.follow("how-to/without-helm.md#Add nodes")?;
     expect_replicas_on(kafka, &ADDED_PODS)?;
     scale(kafka, 5, &["--rebalance"], started_at)?;
     expect_refused(kafka, "events", 3, &["its pool in the settings has 5"])?;
@@ -56,7 +56,7 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     expect_refused(kafka, "events", 3, &["controller 3 is a voter"])?;
     kafka.expect_findings(&["NodeRemovalUnfinished"])?;
     let started_at = Instant::now();
-    PageReader::resume(kafka).follow("scaling.md#Remove nodes")?;
+    PageReader::resume(kafka).follow("how-to/without-helm.md#Remove nodes")?;
     scale(kafka, 3, &[], started_at)?;
     kafka.expect_no_restarts(true)?;
     Ok(settings)

@@ -1,0 +1,57 @@
+//! The guides that rotate, restore and replace the CA, with a client outside Kubernetes.
+
+use anyhow::Result;
+
+use crate::cases::kubernetes::getting_started::continue_with;
+use crate::cases::kubernetes::guides::clients::prepare_outside_client;
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::kubernetes::kafka::KafkaPods;
+
+const CONSUME: &str = "kcat -F librdkafka.conf -X bootstrap.servers=kafka.example.com:30100 -C -t orders -e";
+
+const NEW_CLIENT_FILES: &str = "how-to/other-clients.md#A certificate in a Secret";
+
+pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    continue_with(kafka, |kafka, reader| {
+        let rotation = read_page("how-to/rotate-ca.md")?;
+        reader.follow_text(&rotation.replace("kraftlet rotate-ca", "kraftlet rotate-ca --quiet-period 10s"))?;
+        prepare_outside_client(reader)?;
+        reader.follow("how-to/other-clients.md#Node ports")?;
+        restore_ca(kafka, reader)?;
+        change_to_own_ca(reader)?;
+        reader.follow("how-to/back-up-and-restore.md#Order a new CA")
+    })
+}
+
+fn expect_record(reader: &PageReader<'_>) -> Result<()> {
+    reader.run(&format!("cd billing; {CONSUME}\n"), "first order")
+}
+
+/// Deletes the CA between the backup and the restore. The running signer must not replace it.
+fn restore_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("how-to/back-up-and-restore.md#Back up")?;
+    reader.run("kubectl delete secret kafka.events -n kraftlet-ca\n", "")?;
+    let events = "kubectl events --for configmap/kraftlet-trust\n";
+    kafka.context.eventually("the signer reports the loss", || reader.run(events, "CaLost"))?;
+    reader.run("kubectl create -f kraftlet-cas.yaml || true\n", "events created")?;
+    let renew = "kubectl kraftlet renew --all\n";
+    kafka.context.eventually("the signer issues again", || reader.run(renew, "events-2: LeafRenewed"))?;
+    expect_record(reader)?;
+    let forget = "kubectl exec events-0 -c kraftlet -- kraftlet forget-old-trust --certificate node\n";
+    reader.run(forget, "TrustAnchorsCurrent: no CA was removed")
+}
+
+/// The client's old certificate works until the last step, and not after it.
+fn change_to_own_ca(reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("how-to/own-ca.md#Prerequisites")?;
+    reader.follow("how-to/own-ca.md#1. Trust both CAs")?;
+    reader.follow(NEW_CLIENT_FILES)?;
+    reader.follow("how-to/own-ca.md#2. Issue certificates with the new CA")?;
+    expect_record(reader)?;
+    reader.run("cp -r billing old\n", "")?;
+    reader.follow(NEW_CLIENT_FILES)?;
+    reader.follow("how-to/own-ca.md#3. Remove the old CA")?;
+    reader.run("cp root.crt billing/ca.crt\n", "")?;
+    expect_record(reader)?;
+    reader.run(&format!("cd old; ! {CONSUME}\n"), "alert")
+}

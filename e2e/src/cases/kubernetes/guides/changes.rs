@@ -1,0 +1,56 @@
+//! The guides that change the memory and the number of nodes, with a client behind a gateway.
+
+use std::io::Write;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use crate::cases::kubernetes::combined::create_volume;
+use crate::cases::kubernetes::getting_started::continue_with;
+use crate::cases::kubernetes::guides::clients::prepare_outside_client;
+use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::network::NODE_IP;
+use crate::process::{ChildProcess, append_to, output_of, retried};
+use crate::repository;
+
+pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    continue_with(kafka, |kafka, reader| {
+        create_volume(kafka, "events-3")?;
+        create_volume(kafka, "events-4")?;
+        reader.follow("scaling.md#Add nodes")?;
+        kafka.context.eventually("the new nodes vote", || reader.run("kubectl kraftlet status\n", "5 voters"))?;
+        reader.follow("scaling.md#Remove nodes")?;
+        reader.follow("how-to/restart-nodes.md#Change memory and CPU")?;
+        let limits =
+            "kubectl get pods -l app=events -o jsonpath='{.items[*].spec.containers[0].resources.limits.memory}'\n";
+        reader.run(limits, "1200Mi 1200Mi 1200Mi")?;
+        use_gateway(kafka, reader)
+    })
+}
+
+/// Consumes through a proxy that follows the routes. Only that proxy listens on the node's address.
+fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let node = &kafka.cluster.node;
+    let folder = repository().join("e2e/kubernetes");
+    // cert-manager depends on this module, so its go.sum has the checksum.
+    let mut download = Command::new("go");
+    download.args(["mod", "download", "-json", "sigs.k8s.io/gateway-api"]).current_dir(folder.join("cert-manager"));
+    let module: Value = serde_json::from_str(&retried(|| output_of(&mut download))?)?;
+    let module = module["Dir"].as_str().context("the module has no folder")?;
+    let crd = format!("{module}/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml");
+    kafka.cluster.kubectl(&["apply", "--server-side", "-f", &crd])?;
+    kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
+    prepare_outside_client(reader)?;
+    let (routes, check) = split_page("how-to/other-clients.md#One gateway", "resolve to the Gateway")?;
+    reader.follow_text(&routes)?;
+    let mut python = node.in_network("python3".as_ref());
+    python.arg(folder.join("gateway.py")).args([NODE_IP, "443"]).arg(node.programs.path("kubectl"));
+    python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
+    let _gateway = ChildProcess::start("gateway", &mut python, &kafka.context.folder.join("gateway.log"))?;
+    for pod in &kafka.pods {
+        writeln!(append_to(&reader.folder.join("hosts"))?, "{NODE_IP} {pod}.kafka.example.com")?;
+    }
+    reader.follow_text(&check)
+}

@@ -1,0 +1,108 @@
+//! The guides that let clients in, and lock them out.
+
+use std::io::Write;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::cases::kubernetes::getting_started::continue_with;
+use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
+use crate::kubernetes::kafka::KafkaPods;
+use crate::process::{append_to, output_of, retried};
+
+const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.2";
+
+const EXTERNAL: &str = "- {name: EXTERNAL, port: 9094, for: [clients], advertisedHost: '{pod}.kafka.example.com'}";
+const LOGIN: &str =
+    "- {name: LOGIN, port: 9095, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}";
+
+const PRODUCE_WITH_PYTHON: &str = r#"cd billing; python3 - <<'END'
+from confluent_kafka import Producer
+
+with open("librdkafka.conf") as file:
+    properties = dict(line.strip().split("=", 1) for line in file)
+producer = Producer(properties | {"bootstrap.servers": "events-0.kafka.example.com:9094"})
+producer.produce("orders", "order from Python", on_delivery=lambda error, _: print(error or "delivered"))
+producer.flush(60)
+END
+"#;
+
+const CONSUME_WITH_PASSWORD: &str = r#"
+password=$(kubectl get secret reports -o go-template='{{.data.password | base64decode}}')
+kubectl exec -i events-0 -c kafka -- bash -e <<END
+echo '$(kubectl get configmap kraftlet-trust -o jsonpath='{.data.events\.crt}')' > /tmp/ca.crt
+echo 'security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=/tmp/ca.crt
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reports" password="$password";
+' > /tmp/reports.properties
+/run/kraftlet/kafka console-consumer --bootstrap-server events-bootstrap.kafka.svc.cluster.local:9095 \
+  --command-config /tmp/reports.properties --topic orders --group reports --from-beginning --max-messages 1 --timeout-ms 60000
+END
+"#;
+
+pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    continue_with(kafka, |kafka, reader| {
+        reader.follow("how-to/applications.md")?;
+        reader.follow("how-to/revoke.md#Find and revoke a certificate")?;
+        reader.run("kubectl kraftlet revoke --list\n", "CN=kafka.shop")?;
+        reader.follow("how-to/other-clients.md#Let others issue client certificates")?;
+        reader.run("kubectl kraftlet client ann --as ann > ann.yaml; kubectl get csr\n", "ann ... Approved,Issued")?;
+        reader.run("kubectl delete clusterrolebinding,clusterrole,rolebinding,role events-clients\n", "")?;
+        use_load_balancers(kafka, reader)?;
+        use_password(reader)?;
+        trust_other_ca(reader)
+    })
+}
+
+pub(super) fn prepare_outside_client(reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("how-to/other-clients.md#A certificate in a Secret")?;
+    reader.follow("how-to/other-clients.md#Clients outside Kubernetes")
+}
+
+/// Does the work of the cloud and of DNS after the Services are created. kube-proxy then serves their addresses.
+fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    prepare_outside_client(reader)?;
+    let (services, check) = split_page("how-to/other-clients.md#Load balancers", "Without ExternalDNS")?;
+    reader.follow_text(&services)?;
+    for (ordinal, pod) in kafka.pods.iter().enumerate() {
+        // The node has a route to these addresses, and Kubernetes assigns them last (KEP-3070).
+        let ip = format!("10.96.0.{}", 100 + ordinal);
+        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}}).to_string();
+        kafka.kubectl(&["patch", "service", &format!("{pod}-external"), "--subresource=status", "-p", &status])?;
+        writeln!(append_to(&reader.folder.join("hosts"))?, "{ip} {pod}.kafka.example.com")?;
+    }
+    reader.follow_text(&check)?;
+    symlink(python_client(kafka)?, reader.folder.join("python"))?;
+    reader.run(PRODUCE_WITH_PYTHON, "delivered")
+}
+
+fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
+    kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
+        let mut pip = Command::new("pip3");
+        pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
+        retried(|| output_of(&mut pip)).map(drop)
+    })
+}
+
+/// Repeats the earlier listeners in the section's list, as the page asks.
+fn add_listener(reader: &PageReader<'_>, link: &str, earlier: &[&str]) -> Result<()> {
+    let list = format!("extraListeners:\n{}\n", earlier.join("\n"));
+    reader.follow_text(&read_page(link)?.replace("extraListeners:\n", &list))
+}
+
+fn use_password(reader: &PageReader<'_>) -> Result<()> {
+    add_listener(reader, "how-to/other-clients.md#Users with passwords", &[EXTERNAL])?;
+    reader.run(CONSUME_WITH_PASSWORD, "first order")
+}
+
+fn trust_other_ca(reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("how-to/own-ca.md#Prerequisites")?;
+    add_listener(reader, "how-to/other-clients.md#Clients of other CAs", &[EXTERNAL, LOGIN])?;
+    let handshake = "openssl s_client -connect $(kubectl get pod events-0 -o jsonpath={.status.podIP}):9096 || true\n";
+    reader.run(handshake, "Acceptable client certificate CA names\nExample Root")
+}
