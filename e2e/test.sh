@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The test command of the README: builds and starts the test runner (e2e/src/bin/e2e.rs), which installs what its cases need.
+# The test command of the README: builds and starts the test runner (e2e/src/main.rs), which installs what its cases need.
 # `e2e/test.sh --help` lists its options.
 set -euo pipefail
 # shellcheck source=lib.sh

@@ -1,6 +1,6 @@
 //! End-to-end tests with real Kafka and real Kubernetes.
 //!
-//! `harness` runs the test cases in `cases`. A case works with a [`cluster::TestCluster`], which owns the processes of
+//! `harness` runs the test cases of `main.rs`. A case works with a [`cluster::TestCluster`], which owns the processes of
 //! a Kafka cluster, with a [`workload::Workload`], whose Java clients count what they send and receive, and with the
 //! programs and releases of `testbed`. Cases wait for conditions with [`wait::until`] and never sleep.
 //!
@@ -28,7 +28,6 @@
 //! | [`harness`] | definition, scheduling and reports of the cases |
 //! | [`bench`](mod@bench) | benchmark figures with goals and limits |
 //! | [`golden`] | the golden files in `tests/golden` |
-//! | [`cases`] | the test cases |
 
 pub mod wait;
 pub mod process;
@@ -55,7 +54,6 @@ pub mod faults;
 pub mod harness;
 pub mod bench;
 pub mod golden;
-pub mod cases;
 
 use std::path::Path;
 

@@ -45,7 +45,7 @@ const RELOADABLE: [u32; 3] = [0, 1, 2];
 const EXPIRES_SOON: LeafValidity = LeafValidity::ExpiresIn(6 * 86_400);
 
 /// One case, which tests all faults one after another on the same cluster.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/attach", 5, run)]
 }
 

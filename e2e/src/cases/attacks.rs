@@ -16,7 +16,7 @@ const MAX_MEMORY_KB: f64 = 48.0 * 1024.0;
 /// Half of the shortest time that the API server waits for the webhook (`timeoutSeconds: 5`).
 const MAX_P99_MS: f64 = 2500.0;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/attacks", connections)]
 }
 

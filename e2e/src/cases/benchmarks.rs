@@ -24,7 +24,7 @@ const RELEASE: &str = "4.4.0";
 /// The limit for the sidecar's own memory (`RssAnon`). The pods of a machine share the pages of the binary.
 const SIDECAR_MEMORY_KB: f64 = 8_000_000.0 / 1024.0;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::benchmark("bench/init", init),
         TestCase::benchmark("bench/kafka-start", kafka_start),

@@ -15,7 +15,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::openssl::{KeyFormat, LeafValidity, OpensslPki, TWENTY_DAYS};
 use crate::tls;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/mounted-pki", 4, mounted_pki),
         TestCase::standalone(CaseTag::Kafka, "kafka/rejected-certificates", 1, rejected_certificates),

@@ -58,7 +58,7 @@ const CHANGES: &[(&str, Option<&str>)] = &[
     ),
 ];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/chart-revisions", 1, run);
     vec![case.needs([Prerequisite::Conda(HELM.environment())])]
 }

@@ -25,7 +25,7 @@ const STEPS: [&str; 8] = [
     r"done in \d+ s: no request failed, no record was lost or duplicated",
 ];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/demo", WEIGHT, run)]
 }
 

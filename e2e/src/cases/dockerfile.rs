@@ -31,7 +31,7 @@ buildah build --quiet --isolation chroot --pull-never --tag localhost/kraftlet \
 buildah run --isolation chroot "$(buildah from --pull-never localhost/kraftlet)" -- /kraftlet --version
 "#;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/dockerfile", WHOLE_MACHINE, run);
     vec![case.needs_programs(&[apt::BUILDAH, apt::MAVEN]).exclusive(RELEASE_BUILD).only_in_all()]
 }

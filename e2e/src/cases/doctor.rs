@@ -16,7 +16,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::process::{ProcessOutput, output_of, run_command};
 
 /// One case, which tests one fault after another. Each is repaired before the next.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/doctor", 4, run).only_in_all()]
 }
 
@@ -95,7 +95,7 @@ fn expect_healthy(context: &CaseContext<'_>, cluster: &TestCluster, arguments: &
 }
 
 /// Waits until doctor has a finding with each reason in `want`, and none with a reason in `absent`. Returns its output.
-pub fn expect_reasons(
+pub(crate) fn expect_reasons(
     context: &CaseContext<'_>,
     cluster: &TestCluster,
     want: &[&str],

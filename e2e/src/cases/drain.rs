@@ -35,7 +35,7 @@ const FETCH_BYTES: u32 = 500_000;
 /// each such burst ends with a whole fetch.
 const UNTHROTTLED_BYTES: u32 = 11 * BYTES_PER_SECOND + 4 * FETCH_BYTES;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let rebalance = |release: &'static str| {
         let spec = ClusterSpec::new(release, NodeLayout::Dedicated).replicas(2);
         let case =
@@ -58,7 +58,7 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 /// A line for the settings.
-pub fn throttle(bytes_per_second: u32) -> String {
+pub(crate) fn throttle(bytes_per_second: u32) -> String {
     format!("membership: {{throttleBytesPerSecond: {bytes_per_second}}}\n")
 }
 

@@ -49,7 +49,7 @@ impl ProgressSample {
     }
 }
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/drain", run).only_on_request()]
 }
 

@@ -41,7 +41,7 @@ const PROPERTIES: &str = r#"properties:
     reporter.ssl.keystore.location: "@/pods/broker-0/run/tls/node/keystore.pem"
 "#;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/overrides", 4, overrides).only_in_all(),
         TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/finalize", 3, finalize).only_in_all(),
@@ -49,7 +49,7 @@ pub fn cases() -> Vec<TestCase> {
 }
 
 /// The message of the condition with this reason, as soon as the node's agent reports it.
-pub fn expect_condition(context: &CaseContext<'_>, node: &TestNode, reason: &str) -> Result<String> {
+pub(crate) fn expect_condition(context: &CaseContext<'_>, node: &TestNode, reason: &str) -> Result<String> {
     let message = context.eventually(&format!("{} reports {reason}", node.pod), || {
         let found = condition(node, reason)?.context("there is no such condition")?;
         Ok(found["message"].as_str().unwrap_or_default().to_owned())
@@ -58,7 +58,7 @@ pub fn expect_condition(context: &CaseContext<'_>, node: &TestNode, reason: &str
     Ok(message)
 }
 
-pub fn expect_no_condition(context: &CaseContext<'_>, node: &TestNode, reason: &str) -> Result<()> {
+pub(crate) fn expect_no_condition(context: &CaseContext<'_>, node: &TestNode, reason: &str) -> Result<()> {
     context.eventually(&format!("{} does not report {reason}", node.pod), || {
         let found = condition(node, reason)?;
         wait::holds(found.is_none(), || format!("{found:?}"))

@@ -22,7 +22,7 @@ use crate::wait;
 const TOPIC: &str = "empty-disk";
 const RECORDS: u32 = 100;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/empty-disk/static", 4, static_quorum),
         TestCase::standalone(CaseTag::Kafka, "kafka/empty-disk/dynamic", 4, dynamic).only_in_all(),

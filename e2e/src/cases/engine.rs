@@ -24,7 +24,7 @@ const CONTROLLER: &str = "demo-0";
 const BROKER: &str = "broker-0";
 const BROKER_ID: u32 = 10;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/engine/{release}"), 3, move |context| run(context, release))
     };

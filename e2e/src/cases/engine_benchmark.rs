@@ -42,7 +42,7 @@ const OPTIMISING_COMPILER: &str = "-XX:TieredStopAtLevel=4";
 const REQUEST_THREADS: &str = "data-plane-kafk";
 const ENGINE_THREAD: &str = "kraftlet-ssl-en";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/engine", run)]
 }
 

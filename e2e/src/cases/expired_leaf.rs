@@ -22,7 +22,7 @@ const LIFETIME_S: u32 = 60;
 /// Pod name, node id and one listener port.
 const NODES: [(&str, u32, u16); 2] = [("demo-0", 0, 9093), ("broker-0", 10, 9091)];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf", 3, run).only_in_all(),
         TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf/next-ca", 3, with_next_ca).only_in_all(),

@@ -22,7 +22,7 @@ const DISK_BYTES: u64 = 4 << 30;
 /// Less than 3 % of the disk, and enough for Kafka to continue.
 const FREE_BYTES: u64 = 80 << 20;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/failing-disk", 2, run)
             .needs([Prerequisite::Root])

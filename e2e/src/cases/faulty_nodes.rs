@@ -28,7 +28,7 @@ type FaultScenario = fn(&mut FaultyNodesTest<'_>) -> Result<()>;
 
 /// One case for each scenario. Those with the same spec share a cluster. The scenario that removes a disk comes last,
 /// because it changes files of the cluster.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let combined = ClusterSpec::new("4.4.0", NodeLayout::Combined);
     let dedicated = ClusterSpec::new("3.9.2", NodeLayout::Dedicated).quorum(QuorumType::Dynamic);
     let scenarios: [(&ClusterSpec, &str, FaultScenario); 11] = [

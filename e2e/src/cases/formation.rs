@@ -17,7 +17,7 @@ use crate::wait;
 const TOPIC: &str = "formation";
 const RECORDS: u32 = 100;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let default = ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi);
     let all = [
         ClusterSpec::new("3.7.2", Dedicated),

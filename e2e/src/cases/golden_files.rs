@@ -9,7 +9,7 @@ use crate::machine::Prerequisite;
 use crate::testbed::{RELEASES, release};
 
 /// Two cases for each release that has golden files, and one for each of the others.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |kind: &str, release: &'static str, compare: fn(&CaseContext<'_>, &str) -> Result<()>| {
         let name = format!("java/{kind}/{release}");
         let case = TestCase::standalone(CaseTag::Java, name, 1, move |context| compare(context, release));

@@ -19,7 +19,7 @@ const CLUSTERS: usize = 25;
 /// Makes an input from the objects of one cluster and a number of clusters.
 type InputShape = fn(&[Value], usize) -> String;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/inject", linearity)]
 }
 

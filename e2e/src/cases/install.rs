@@ -21,7 +21,7 @@ const POD: &str = "demo-0";
 
 const JAVA_PROGRAMS: [&str; 4] = ["java", "javac", "jar", "mvn"];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Kafka, "install/outside-checkout", 4, run);
     vec![case.needs_programs(&[apt::GIT]).exclusive(CARGO).only_in_all()]
 }

@@ -91,7 +91,7 @@ struct InstallationChart<'a> {
     folder: PathBuf,
 }
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/installation-chart", 1, run);
     vec![case.needs([Prerequisite::Conda(TOOLS.environment())])]
 }

@@ -25,7 +25,7 @@ const RUNS: [(&[&str], u64, u64); 3] = [
     (&["--only", "kubernetes/signer"], 4, 60_000),
 ];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "harness/interrupted", 8, run)
             .needs(machine::for_pods(KubernetesRelease::V1_34))

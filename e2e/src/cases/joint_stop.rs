@@ -13,11 +13,11 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout, ReloadFlag};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 
 /// Kafka's `LogManager` writes it after it has closed all logs.
-pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
+pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
-pub const JOINT_STOP_LINE: &str = "shuts down together with all others";
+pub(crate) const JOINT_STOP_LINE: &str = "shuts down together with all others";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |spec: ClusterSpec| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/joint-stop/{spec}"), spec.nodes() + 1, move |context| {
             run(context, &spec)

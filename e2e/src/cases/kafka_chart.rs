@@ -88,7 +88,7 @@ struct KafkaChart<'a> {
     helm: PathBuf,
 }
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/kafka-chart", 1, run);
     vec![case.needs([Prerequisite::Conda(HELM.environment())])]
 }

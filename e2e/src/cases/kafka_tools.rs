@@ -38,7 +38,7 @@ const COMMANDS: [(&str, &str); 10] = [
     ("kafka metadata-quorum --bootstrap-controller CONTROLLER describe --status", "ClusterId"),
 ];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/tools/{release}"), 2, move |context| run(context, release))
     };

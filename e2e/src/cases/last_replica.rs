@@ -23,7 +23,7 @@ const LAST: &str = "broker-1";
 /// `kafka-leader-election.sh`.
 const ELECTION_TOOL: &str = "org.apache.kafka.tools.LeaderElectionCommand";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/last-replica", 4, last_replica)]
 }
 
@@ -99,7 +99,12 @@ fn override_erases_the_records(context: &CaseContext<'_>, cluster: &mut TestClus
 }
 
 /// Runs init until it prints all `texts`. It must exit with 1 each time, and must not format the disk.
-pub fn expect_wait(context: &CaseContext<'_>, cluster: &mut TestCluster, pod: &str, texts: &[&str]) -> Result<()> {
+pub(crate) fn expect_wait(
+    context: &CaseContext<'_>,
+    cluster: &mut TestCluster,
+    pod: &str,
+    texts: &[&str],
+) -> Result<()> {
     let settings = cluster.settings_file();
     let output = wait::poll(wait::DEADLINE, &format!("init of {pod} prints {texts:?}"), || {
         let finished = cluster.try_init(pod, &settings, &[])?;

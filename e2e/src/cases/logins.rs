@@ -27,7 +27,7 @@ const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginMod
 /// The environment variable of init with the login of the listener LOGIN.
 const LOGIN_VARIABLE: &str = "KAFKA_LISTENER_NAME_LOGIN_PLAIN_SASL_JAAS_CONFIG";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/scram/4.4.0-static", 2, |context| scram(context, "4.4.0", false)),
         TestCase::standalone(CaseTag::Kafka, "kafka/scram/3.9.2-dynamic", 2, |context| scram(context, "3.9.2", true))

@@ -13,7 +13,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 const TOPIC: &str = "orders";
 const RECORDS: u32 = 100;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/lost-quorum", 4, lost_quorum).only_in_all()]
 }
 

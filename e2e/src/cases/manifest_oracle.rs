@@ -29,7 +29,7 @@ const EXAMPLES: [&[&str]; 4] = [
 
 const FORMS_PER_EXAMPLE: usize = 16;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/manifest-oracle", 1, compare_forms);
     vec![case.needs([Prerequisite::Conda(RELEASE.environment())])]
 }

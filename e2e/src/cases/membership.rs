@@ -33,7 +33,7 @@ const MANUAL: &str = "membership: {controllers: manual}\n";
 /// The nodes of a cluster under load trust the CA of the test's clients.
 const CONDITIONS_UNDER_LOAD: &[&str] = &["SuperUsersFromOtherCa"];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let long = [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all);
     long.into_iter().chain([new_disk()]).collect()
 }
@@ -105,7 +105,7 @@ fn migration() -> TestCase {
 
 /// A follower of three is killed and loses its disk. Its new disk must get the vote of the old one. Afterwards, the
 /// agents must report only `conditions`.
-pub fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster, conditions: &[&str]) -> Result<()> {
+pub(crate) fn replace_disk(context: &CaseContext<'_>, cluster: &mut TestCluster, conditions: &[&str]) -> Result<()> {
     let leader = cluster.pod_of(cluster.client()?.leader()?)?;
     let pod = cluster.controllers()?.into_iter().find(|pod| *pod != leader).context("there is no follower")?;
     context.note(format_args!("replacing the disk of {pod}"));

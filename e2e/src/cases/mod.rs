@@ -1,68 +1,68 @@
 //! The test cases, one module for each group.
 
-pub mod formation;
-pub mod renewals;
-pub mod demo;
-pub mod faulty_nodes;
-pub mod rolling_stop;
-pub mod joint_stop;
-pub mod faults;
-pub mod empty_disk;
-pub mod last_replica;
-pub mod lost_quorum;
-pub mod recover_quorum;
-pub mod old_disk;
-pub mod failing_disk;
-pub mod membership;
-pub mod drain;
-pub mod upgrade;
-pub mod settings_changes;
-pub mod logins;
-pub mod kafka_tools;
-pub mod rights;
-pub mod certificates;
-pub mod certificate_oracle;
-pub mod crl_oracle;
-pub mod old_clients;
-pub mod expired_leaf;
-pub mod dockerfile;
-pub mod doctor;
-pub mod why_ended;
-pub mod effective_config;
-pub mod sibling_ca;
-pub mod replication;
-pub mod reload;
-pub mod renewal_faults;
-pub mod engine;
-pub mod revocation;
-pub mod attach;
-pub mod source;
-pub mod manifest_oracle;
-pub mod inject_benchmark;
-pub mod property_oracle_inputs;
-pub mod property_oracle;
-pub mod golden_files;
-pub mod monitoring;
-pub mod attacks;
-pub mod page;
-pub mod scripts;
-pub mod install;
-pub mod release;
-pub mod installation_chart;
-pub mod kafka_chart;
-pub mod chart_revisions;
-pub mod kubernetes;
-pub mod benchmarks;
-pub mod watching_benchmark;
-pub mod engine_benchmark;
-pub mod drain_benchmark;
-pub mod interruption;
+pub(crate) mod formation;
+pub(crate) mod renewals;
+pub(crate) mod demo;
+pub(crate) mod faulty_nodes;
+pub(crate) mod rolling_stop;
+pub(crate) mod joint_stop;
+pub(crate) mod faults;
+pub(crate) mod empty_disk;
+pub(crate) mod last_replica;
+pub(crate) mod lost_quorum;
+pub(crate) mod recover_quorum;
+pub(crate) mod old_disk;
+pub(crate) mod failing_disk;
+pub(crate) mod membership;
+pub(crate) mod drain;
+pub(crate) mod upgrade;
+pub(crate) mod settings_changes;
+pub(crate) mod logins;
+pub(crate) mod kafka_tools;
+pub(crate) mod rights;
+pub(crate) mod certificates;
+pub(crate) mod certificate_oracle;
+pub(crate) mod crl_oracle;
+pub(crate) mod old_clients;
+pub(crate) mod expired_leaf;
+pub(crate) mod dockerfile;
+pub(crate) mod doctor;
+pub(crate) mod why_ended;
+pub(crate) mod effective_config;
+pub(crate) mod sibling_ca;
+pub(crate) mod replication;
+pub(crate) mod reload;
+pub(crate) mod renewal_faults;
+pub(crate) mod engine;
+pub(crate) mod revocation;
+pub(crate) mod attach;
+pub(crate) mod source;
+pub(crate) mod manifest_oracle;
+pub(crate) mod inject_benchmark;
+pub(crate) mod property_oracle_inputs;
+pub(crate) mod property_oracle;
+pub(crate) mod golden_files;
+pub(crate) mod monitoring;
+pub(crate) mod attacks;
+pub(crate) mod page;
+pub(crate) mod scripts;
+pub(crate) mod install;
+pub(crate) mod release;
+pub(crate) mod installation_chart;
+pub(crate) mod kafka_chart;
+pub(crate) mod chart_revisions;
+pub(crate) mod kubernetes;
+pub(crate) mod benchmarks;
+pub(crate) mod watching_benchmark;
+pub(crate) mod engine_benchmark;
+pub(crate) mod drain_benchmark;
+pub(crate) mod interruption;
 
 use crate::harness::case::{TestCase, WHOLE_MACHINE};
 
 /// All cases, in the order in which the scheduler starts them: builds that other cases need, cases that must run one
 /// after the other, the longest of the others, and last the cases that need the whole machine.
-pub fn all() -> Vec<TestCase> {
+pub(crate) fn all() -> Vec<TestCase> {
     let groups = [
         scripts::build_cases(),
         kubernetes::cases(),

@@ -13,7 +13,7 @@ use crate::process::{output_of, retried, run_command};
 use crate::repository;
 use crate::testbed::programs::{cargo, target_folder};
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run)
             .exclusive("cargo")
@@ -75,7 +75,7 @@ fn twelve_years(context: &CaseContext<'_>) -> Result<()> {
 }
 
 /// Runs the tests of `tests/it` whose names contain `filter`. They write files to the target folder.
-pub fn run_tests(context: &CaseContext<'_>, filter: &str) -> Result<()> {
+pub(crate) fn run_tests(context: &CaseContext<'_>, filter: &str) -> Result<()> {
     context.run(&mut cargo(&["test", "--test", "it", filter]))
 }
 

@@ -20,7 +20,7 @@ const SCHEMES: [(&str, &str); 2] = [("light", "preferredColorScheme=1"), ("dark"
 /// Widths in pixels: a phone, a desktop, and the 320 pixels of WCAG 2.2 (1.4.10).
 const WIDTHS: &str = "390,1200,320";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Source, "source/page-in-browser", 6, run)
             .exclusive("cargo")

@@ -38,7 +38,7 @@ struct InitRunner<'a> {
     plain_files: BTreeMap<(Option<&'static str>, String), PathBuf>,
 }
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Java, "java/preflight-oracle/properties", 1, compare)]
 }
 

@@ -6,7 +6,7 @@ use kraftlet::kafka;
 use kraftlet::kafka::KafkaVersion;
 
 #[derive(Debug, Clone)]
-pub struct OracleInput {
+pub(crate) struct OracleInput {
     /// `broker` or `controller` for a dedicated node; `None` for a combined one.
     pub role: Option<&'static str>,
     /// The top-level keys that are added to the settings of a new cluster.
@@ -21,7 +21,7 @@ struct Choices {
     count: u64,
 }
 
-pub const OWN_VALIDATOR: &str = "PreflightPropertiesOracle$OwnValidator";
+pub(crate) const OWN_VALIDATOR: &str = "PreflightPropertiesOracle$OwnValidator";
 
 /// Keys with a type that kraftlet sets itself.
 const DERIVED_KEYS: [&str; 5] =
@@ -101,7 +101,7 @@ const MAPPING_RULES: [&str; 6] = [
 
 const PLAINTEXT: &str = "securityProtocol: PLAINTEXT";
 
-pub fn generate(seed: u64, version: KafkaVersion) -> Vec<OracleInput> {
+pub(crate) fn generate(seed: u64, version: KafkaVersion) -> Vec<OracleInput> {
     let mut choices = Choices { seed, count: 0 };
     let has_rule =
         |value_type, valid: &str| !matches!(value_type, "string" | "list" | "password" | "class") || !valid.is_empty();

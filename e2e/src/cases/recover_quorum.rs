@@ -50,7 +50,7 @@ struct ConfirmedRecovery {
 }
 
 /// Each release meets both layouts and both types of quorum.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let variants = [
         ("4.4.0", NodeLayout::Combined, QuorumType::Dynamic),
         ("4.4.0", NodeLayout::Dedicated, QuorumType::Static),

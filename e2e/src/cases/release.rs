@@ -81,7 +81,7 @@ const STEPS: &[(&str, &str)] = &[
 ];
 
 /// Only on request, because it makes four release builds, and builds cosign.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/release-steps", WHOLE_MACHINE, run);
     let case = case.needs([GO, ZIG, Prerequisite::Conda(HELM.environment())]);
     let case = case.needs_programs(&[apt::PYTHON, apt::MAVEN, apt::GCC_ARM64, apt::QEMU_ARM64]);

@@ -14,7 +14,7 @@ use crate::kraftlet_client::KraftletClient;
 
 const PASSWORD: &str = "Sesam \"öffne\" dich";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/reload/combined-with-logins", 4, combined_with_logins),
         TestCase::standalone(CaseTag::Kafka, "kafka/reload/dedicated-4.4.0-static", 4, |context| {

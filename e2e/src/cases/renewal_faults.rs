@@ -24,7 +24,7 @@ const POD: &str = "demo-0";
 const KILLED_AFTER_MS: [u64; 8] = [0, 20, 50, 100, 200, 400, 800, 1600];
 
 /// One case, which tests all faults on one node.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/renewal-faults", 2, run).needs([Prerequisite::Root]).only_in_all()]
 }
 

@@ -17,7 +17,7 @@ const LIFETIME_S: u32 = 120;
 const OBSERVED_WITHOUT_LEADER_S: i64 = 60;
 
 /// One case for each spec, and a case of one hour that runs only on request.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let soak = TestCase { name: "kafka/soak".to_owned(), ..case(ClusterSpec::new("4.4.0", Combined), 60) };
     vec![
         case(ClusterSpec::new("3.9.2", Combined), 4),

@@ -35,7 +35,7 @@ const NO_SUPER_USERS: &str = "super.users=User:nobody\n";
 /// Its agent takes a hidden topic for one that does not exist.
 const EARLIER_COMMIT: &str = "5609f74";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         let name = format!("kafka/replication/{release}");
         TestCase::standalone(CaseTag::Kafka, name, 3, move |context| run(context, release)).only_in_all()

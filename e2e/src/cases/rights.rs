@@ -26,7 +26,7 @@ const ORACLE: &str = "add='kafka acls --add --allow-principal User:oracle'
     $add --consumer --topic '*' --group shop
     $add --producer --consumer --resource-pattern-type prefixed --topic eu- --group shop- --transactional-id pay-";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/4.4.0", 2, |context| one_node(context, "4.4.0")),
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/3.9.2", 2, |context| one_node(context, "3.9.2"))

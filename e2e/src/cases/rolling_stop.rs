@@ -17,7 +17,7 @@ use crate::http_client::AgentHttpResponse;
 /// BrokerLifecycleManager logs this text each time that the broker is unfenced.
 const UNFENCED: &str = "The broker has been unfenced";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let spec = ClusterSpec::new("4.4.0", NodeLayout::Combined);
     vec![TestCase::standalone(CaseTag::Kafka, format!("kafka/rolling-stop/{spec}"), spec.nodes() + 2, move |context| {
         run(context, TestCluster::from_spec(context.testbed, &context.folder, &spec)?)

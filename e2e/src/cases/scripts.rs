@@ -17,7 +17,7 @@ const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
 /// Builds that other cases need. They run first. The cases on Kubernetes have the resources of both, so they use no
 /// capacity until both have ended.
-pub fn build_cases() -> Vec<TestCase> {
+pub(crate) fn build_cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Build, "build/kubernetes-1.37", KUBERNETES_BUILD_WEIGHT, |context| {
             context.run_in_background(script(context, "kubernetes/build.sh").arg("kubernetes"))
@@ -36,7 +36,7 @@ pub fn build_cases() -> Vec<TestCase> {
 }
 
 /// Cases that take too long for the default run.
-pub fn long_cases() -> Vec<TestCase> {
+pub(crate) fn long_cases() -> Vec<TestCase> {
     vec![
         TestCase::background(CaseTag::Build, "build/benchmarks", |context| {
             context.run_in_background(&mut script(context, "build-fleet.sh"))
@@ -57,7 +57,7 @@ pub fn long_cases() -> Vec<TestCase> {
     ]
 }
 
-pub fn bare_machine_cases() -> Vec<TestCase> {
+pub(crate) fn bare_machine_cases() -> Vec<TestCase> {
     let run = |context: &CaseContext<'_>| context.run(script(context, "bare-machine.sh").arg("--brief"));
     let case = TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run).only_in_all();
     vec![case.needs([Prerequisite::Root]).needs_programs(&[apt::GIT, apt::DEBOOTSTRAP])]

@@ -39,7 +39,7 @@ const OTHER_CA: (&str, &str) = ("folder: '@/ca'", "folder: '@/other/ca'");
 const TOPIC: &str = "before";
 const RECORDS: u32 = 100;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/one-node", 2, one_node).only_in_all(),
         TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/stages", 4, stages).only_in_all(),

@@ -39,7 +39,7 @@ properties: {all: {ssl.principal.mapping.rules: "RULE:^O=.*,CN=(.*)$/$1/L,DEFAUL
 reload: engine
 "#;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/sibling-ca", 2, run).only_in_all()]
 }
 

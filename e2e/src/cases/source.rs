@@ -19,7 +19,7 @@ const COMPILATION_WEIGHT: u32 = 4;
 const ENGINE_BUILD: &str = "engine build";
 
 /// In the order of importance for a contributor.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let cargo_case = |name: &'static str, body: fn(&CaseContext<'_>) -> Result<()>| {
         TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };

@@ -25,7 +25,7 @@ const REMOVED: &str = "RemovedControllerRegistered";
 const UNFINALIZED: &str = "FeaturesNotFinalized";
 const MIGRATING: &str = "QuorumMigrationUnfinished";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let spec = ClusterSpec::new("4.3.1", NodeLayout::Combined);
     let case = TestCase::standalone(CaseTag::Kafka, "kafka/upgrade", spec.nodes() + 1, move |context| {
         let mut cluster = TestCluster::from_spec(context.testbed, &context.folder, &spec)?;

@@ -32,7 +32,7 @@ struct KafkaUsage {
     bytes: f64,
 }
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/watching", run)]
 }
 

@@ -22,7 +22,7 @@ const POD: &str = "demo-0";
 /// Enough for the jars and the controller, but not for the selectors of the broker.
 const FILE_DESCRIPTORS: &str = "85";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Kafka, "kafka/why-ended", 2, run).only_in_all()]
 }
 

@@ -73,7 +73,7 @@ impl TestNode {
         Ok(finished)
     }
 
-    pub(crate) fn engine_class_path(&self) -> Option<String> {
+    pub fn engine_class_path(&self) -> Option<String> {
         engine_class_path(&self.last_init_output)
     }
 

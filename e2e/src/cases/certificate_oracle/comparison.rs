@@ -36,7 +36,7 @@ const COMBINATIONS: usize = 150;
 const SIZE_WARNING: &str = "jdk.tls.maxHandshakeMessageSize";
 const AGENT_WARNING: &str = "the agent cannot connect";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Java, "java/preflight-oracle/certificates", 1, compare_all)]
 }
 

@@ -7,4 +7,4 @@ mod files;
 mod kafka;
 mod comparison;
 
-pub use comparison::cases;
+pub(crate) use comparison::cases;

@@ -39,7 +39,7 @@ listeners:
 - {name: PARTNERS, port: 9092, for: [clients], certificate: partners, allowSuperUsers: false}
 ";
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::standalone(CaseTag::Java, "java/crl-oracle", 1, run)]
 }
 

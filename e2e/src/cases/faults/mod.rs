@@ -45,7 +45,7 @@ const EXPOSURE: Duration = SILENCE_UNKNOWN_FOR.saturating_mul(2);
 /// An agent and a readiness probe need half a minute at most. No JVM starts meanwhile.
 const REACTION_DEADLINE: Duration = Duration::from_secs(100);
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let scripted = |name: &'static str, spec: ClusterSpec, script: Script| {
         let nodes = spec.nodes();
         let body = move |context: &CaseContext<'_>| {

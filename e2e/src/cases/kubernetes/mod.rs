@@ -64,7 +64,7 @@ const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1
 
 /// The cases of the default run cover injection, signer, renewal, a restart and commits. That run has no time for a release
 /// build. Cases with the same setup follow each other, so that they share a cluster.
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
     let from_git = |name, body| {
         let case = case(USUAL, name, COMBINED_PODS, body).needs(WORKERS).needs([Prerequisite::Conda(HELM_4)]);

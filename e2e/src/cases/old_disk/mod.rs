@@ -20,7 +20,7 @@ const RESTORED: &str = "demo-1";
 const COMPLETE: &str = "demo-2";
 const VOTERS: [&str; 3] = [BEHIND, RESTORED, COMPLETE];
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |name: &str, release: &'static str, layout, quorum, story: Story| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/old-disk/{name}"), 4, move |context: &CaseContext<'_>| {
             story(&mut RestorableCluster::start(context, release, layout, quorum)?)

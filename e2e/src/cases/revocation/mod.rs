@@ -48,7 +48,7 @@ const ALL_REFUSED: &str = "open:refused early:refused,resumed later:refused";
 /// Long enough for three handshakes on a busy machine. The other steps use the time until its end.
 const BRIEF_LIFETIME_S: u32 = 60;
 
-pub fn cases() -> Vec<TestCase> {
+pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/revocation/{release}"), 5, move |context| {
             run(context, release)

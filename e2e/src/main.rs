@@ -1,4 +1,8 @@
 //! Installs what the selected cases need, and runs them. Started by `e2e/test.sh`.
+//!
+//! The cases are a part of this program, so that the demo and the other users of the library do not compile them.
+
+mod cases;
 
 use std::process::ExitCode;
 
@@ -7,7 +11,8 @@ use clap::Parser;
 use kraftlet_e2e::cache::TestCache;
 use kraftlet_e2e::harness::options::RunOptions;
 use kraftlet_e2e::harness::runner;
-use kraftlet_e2e::{cases, machine, supervisor};
+// The cases reach the modules of the library as `crate::NAME`.
+use kraftlet_e2e::*;
 
 fn main() -> ExitCode {
     let options = RunOptions::parse();
