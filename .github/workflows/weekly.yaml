@@ -14,3 +14,26 @@ jobs:
     uses: ./.github/workflows/test.yaml
     with:
       options: --all
+
+  # The only test with kind, Docker and the real image of Kafka.
+  tutorial:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7.0.1
+      - run: rustup toolchain install
+      - uses: helm/kind-action@v1
+        with:
+          cluster_name: kind
+      - name: Run the commands of the page, except its second way to build the image
+        run: |
+          awk '/^```/ { inside = /sh$/; next } inside && !/^images.build.sh/' docs/getting-started.md > "$RUNNER_TEMP/tutorial.sh"
+          bash -ex "$RUNNER_TEMP/tutorial.sh" | tee "$RUNNER_TEMP/output"
+          grep 'first order' "$RUNNER_TEMP/output"
+          grep 'events-2: LeafRenewed' "$RUNNER_TEMP/output"
+        # This adds pipefail.
+        shell: bash
+      - if: failure()
+        run: |
+          kubectl describe pods -n kafka
+          kubectl logs -n kafka -l app=events --all-containers --prefix --tail=100
