@@ -25,8 +25,8 @@ pub(crate) fn build_cases() -> Vec<TestCase> {
         .needs([GO])
         .exclusive(KUBERNETES)
         .only_in_all(),
-        // It has its own target folder, so it does not block the tests. The last step uses one core for minutes. The
-        // weight leaves capacity for the tests and one cluster of `kafka/renewals`.
+        // It has its own target folder, so it does not block the tests.
+        // The weight leaves capacity for the tests and one cluster of `kafka/renewals`.
         TestCase::standalone(CaseTag::Build, "build/release-binary-in-empty-root", 7, release_binary)
             .needs([Prerequisite::Root])
             .needs_programs(&[apt::PYTHON])
