@@ -6,6 +6,9 @@ use serde::Deserialize;
 /// More than the applications of one cluster. A namespace with many of them needs only one entry.
 const MAX_ALLOWED: usize = 1000;
 
+/// The names in one list of rights. A prefix can stand for more.
+const MAX_PATTERNS: usize = 1000;
+
 /// The applications: which pods get a certificate from the signer, and what they may do.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -46,15 +49,19 @@ pub(crate) struct AllowedClient {
     pub principal: Option<String>,
     /// The topics that it may create and write to. In all four lists, a name that ends with `*` is a prefix.
     #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub produce: Vec<String>,
     /// The topics that it may read.
     #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub consume: Vec<String>,
     /// The consumer groups that it may join.
     #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub groups: Vec<String>,
     /// The transactional ids that it may use.
     #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub transactional_ids: Vec<String>,
 }
 
