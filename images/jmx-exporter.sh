@@ -13,6 +13,8 @@ SHA256=7d61f737fd661610ccc14aea79764faa1ea94a340cbc8f0029b3d2edea3d80c1
 command -v mvn >/dev/null || die 2 "no Maven found, which fetches the JMX exporter; want mvn in PATH"
 mkdir -p "$1"
 cd "$1"
+# Otherwise Maven ends with escape codes, even in batch mode.
+export MAVEN_OPTS="${MAVEN_OPTS-} -Djansi.noreset=true"
 mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
     "-Dartifact=io.prometheus.jmx:jmx_prometheus_javaagent:$VERSION" "-DoutputDirectory=$PWD" >&2
 mv "jmx_prometheus_javaagent-$VERSION.jar" jmx-agent.jar
