@@ -57,6 +57,10 @@ impl PresentedCertificate {
         }
     }
 
+    pub fn lifetime(&self) -> Duration {
+        self.not_after.duration_since(self.not_before).unwrap_or_default()
+    }
+
     /// Whether the signer has issued it to a pod, whose sidecar renews it.
     pub fn is_for_pod(&self) -> bool {
         self.serial.pod().is_some_and(|pod| pod != SerialNumber::of_pod(""))

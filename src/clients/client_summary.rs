@@ -134,13 +134,13 @@ pub fn expiring_clients(clients: &[ObservedClient], now: SystemTime) -> Vec<&Obs
 
 /// A sidecar replaces its certificate before the last third.
 fn is_kept_after_its_renewal(client: &ObservedClient, certificate: &PresentedCertificate, now: SystemTime) -> bool {
-    let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+    let lifetime = certificate.lifetime();
     let warning_at = certificate.not_after - (lifetime / 4).min(MAX_WARNING_TIME);
     client.lacks_engine && client.connections > 0 && now >= warning_at && certificate.is_for_pod()
 }
 
 fn is_used_near_its_end(client: &ObservedClient, certificate: &PresentedCertificate, now: SystemTime) -> bool {
-    let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+    let lifetime = certificate.lifetime();
     let warning_at = certificate.not_after - (lifetime / 10).min(MAX_WARNING_TIME);
     let was_seen_lately = now.duration_since(client.last_seen_at).unwrap_or_default() < IN_USE_FOR;
     let is_in_use = client.connections > 0 || (was_seen_lately && now < certificate.not_after);

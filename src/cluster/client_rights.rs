@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::client_settings::{AllowedClient, ClientFinding, ClientSettings};
-use crate::pki::Fingerprint;
+use crate::pki::{Fingerprint, MAX_COMMON_NAME};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientRights {
@@ -58,7 +58,10 @@ impl ClientRights {
         if let Some(principal) = &entry.principal {
             check_principal(principal).map_err(|message| ("principal", message))?;
         }
-        let principal = entry.principal.clone().or_else(|| Some(format!("User:CN={:.64}", entry.fixed_common_name()?)));
+        let principal = entry
+            .principal
+            .clone()
+            .or_else(|| Some(format!("User:CN={:.MAX_COMMON_NAME$}", entry.fixed_common_name()?)));
         let lists = [
             ("produce", RightKind::Produce, &entry.produce),
             ("consume", RightKind::Consume, &entry.consume),

@@ -158,7 +158,7 @@ impl ClientEvidence {
 
     /// Whether a sidecar has requested the certificate. Its pod may have ended, and then its key is gone.
     fn is_of_sidecar(&self, certificate: &PresentedCertificate) -> bool {
-        let lifetime = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+        let lifetime = certificate.lifetime();
         let name = certificate.subject.as_str().strip_prefix("CN=").unwrap_or_default();
         let configured = self.policy.as_ref().and_then(|policy| policy.lifetime_of_name(name));
         self.pod_with(certificate).is_some() || configured.is_some_and(|longest| lifetime <= longest + MAX_BACKDATED_BY)
