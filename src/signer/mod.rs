@@ -74,7 +74,7 @@ use rustls::ServerConfig;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::base::network::ConnectionLimits;
+use crate::base::network::{ConnectionLimits, READ_TIMEOUT};
 use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{SIGNER_NAME, parse_lifetime};
 use crate::kubernetes::{ApiClient, SERVICE_ACCOUNT_DIR};
@@ -152,8 +152,12 @@ pub struct SignerArgs {
 /// for the process, 7 for connections with their bodies, 16 for their buffers in the kernel, 29 to read and parse
 /// responses of the API server (`src/kubernetes/response.rs`), 6 for open requests of kubelets
 /// ([`pod_certificates`]), 5 for parsed settings ([`settings_cache`]), and 5 for the CAs in use and the rate limits.
-pub const BOUNDS: ConnectionLimits =
-    ConnectionLimits { connections: 128, body_bytes: MAX_CSR_BYTES, all_body_bytes: 128 * MAX_CSR_BYTES };
+pub const BOUNDS: ConnectionLimits = ConnectionLimits {
+    connections: 128,
+    body_bytes: MAX_CSR_BYTES,
+    all_body_bytes: 128 * MAX_CSR_BYTES,
+    idle_timeout: READ_TIMEOUT,
+};
 
 /// A request causes a few calls to the API server, each with a timeout of ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

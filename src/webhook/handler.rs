@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
@@ -44,8 +45,14 @@ use crate::{inject, pki};
 /// (48 KiB each), 32 for their buffers in the kernel (128 KiB each), 24 for the reviews while their buffers grow, 24
 /// for the parsed reviews, 23 for the responses of the API server (see `src/kubernetes/response.rs`), 2 for the
 /// cached settings.
-pub const BOUNDS: ConnectionLimits =
-    ConnectionLimits { connections: 256, body_bytes: 3 * 1024 * 1024, all_body_bytes: 12 * 1024 * 1024 };
+pub const BOUNDS: ConnectionLimits = ConnectionLimits {
+    connections: 256,
+    body_bytes: 3 * 1024 * 1024,
+    all_body_bytes: 12 * 1024 * 1024,
+    // An API server reuses a connection for 90 s (`IdleConnTimeout` of Go's `DefaultTransport`). If the webhook closed it
+    // first, a review that is sent at that moment would fail, because Go does not repeat a POST.
+    idle_timeout: Duration::from_secs(100),
+};
 
 /// The memory of one parsed review: a StatefulSet with five thousand variables, in its new and its old version.
 const MAX_REVIEW_MEMORY: usize = 12 * 1024 * 1024;

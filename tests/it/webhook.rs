@@ -10,6 +10,8 @@ use std::time::Duration;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use kraftlet::base::network;
 use kraftlet::base::network::{HandshakeLimiter, HttpCaller, HttpPort, PortTls, SERVICE_RATES};
 use kraftlet::inject::InjectionConfig;
@@ -64,6 +66,27 @@ async fn start_webhook(api: ApiClient) -> (u16, watch::Sender<()>) {
     let port = HttpPort { limits: BOUNDS, ..HttpPort::plain(listener, Duration::from_secs(10)) };
     tokio::spawn(network::serve(port, answer, ended));
     (at, end)
+}
+
+#[tokio::test]
+async fn idle_connection_stays_open_until_a_response_ends_it() {
+    let api = ApiClient::new("127.0.0.1", "1", Path::new("/nonexistent"), "kraftlet-system");
+    let (port, _running) = start_webhook(api).await;
+    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
+    let (mut client, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
+    tokio::spawn(connection);
+    // An API server closes a connection after 90 idle seconds.
+    for (idle_seconds, is_last) in [(0, false), (30, false), (90, true)] {
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(idle_seconds)).await;
+        tokio::time::resume();
+        let request = Request::post(REVIEW_PATH).body(Full::new(Bytes::from(review(&Value::Null)))).unwrap();
+        client.ready().await.unwrap();
+        let response = client.send_request(request).await.unwrap();
+        assert_eq!(response.status(), 200);
+        assert_eq!(response.headers().get("connection").is_some_and(|value| value == "close"), is_last);
+        response.into_body().collect().await.unwrap();
+    }
 }
 
 #[tokio::test]

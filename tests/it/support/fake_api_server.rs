@@ -340,7 +340,12 @@ pub(crate) fn serve(objects: &FakeApiObjects, folder: &Path, namespace: &str) ->
             let port = HttpPort {
                 listener,
                 response_timeout: Duration::from_secs(10),
-                limits: ConnectionLimits { connections: 64, body_bytes: 1 << 20, all_body_bytes: 64 << 20 },
+                limits: ConnectionLimits {
+                    connections: 64,
+                    body_bytes: 1 << 20,
+                    all_body_bytes: 64 << 20,
+                    idle_timeout: Duration::from_secs(100),
+                },
                 encryption: PortTls::Required(tls, HandshakeLimiter::new(SERVICE_RATES)),
             };
             network::serve(port, move |request| respond(objects.clone(), request), ended).await;

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinSet, yield_now};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use crate::base::network::http_server::rate_limiter::HandshakeLimiter;
@@ -52,8 +52,12 @@ pub struct HttpCaller {
 /// For the ports of an agent: enough for a kubelet, two Prometheus servers, some people, and in a CA rotation the other
 /// agents. Each connection needs 10 KiB, and up to 128 KiB in the kernel ([`SOCKET_BUFFER_BYTES`]). An order has a few
 /// bytes, the page of a large cluster some megabytes.
-const AGENT_LIMITS: ConnectionLimits =
-    ConnectionLimits { connections: 64, body_bytes: 4 * 1024, all_body_bytes: 8 * 1024 * 1024 };
+const AGENT_LIMITS: ConnectionLimits = ConnectionLimits {
+    connections: 64,
+    body_bytes: 4 * 1024,
+    all_body_bytes: 8 * 1024 * 1024,
+    idle_timeout: READ_TIMEOUT,
+};
 
 /// Requests for these paths are answered even if the port is busy.
 pub const PROBE_PATHS: [&str; 5] = ["/startupz", "/livez", "/readyz", "/v1/safe-to-stop", "/v1/safe-to-remove"];
@@ -62,10 +66,11 @@ pub const PROBE_PATHS: [&str; 5] = ["/startupz", "/livez", "/readyz", "/v1/safe-
 pub(crate) const MAX_HEADER_BYTES: usize = 8 * 1024;
 pub(crate) const MAX_HEADERS: usize = 32;
 
-/// The time limit for a TLS handshake, for a header, for a body, and for the idle time of a connection.
+/// The time limit for a TLS handshake, and for a body.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum age of a connection. It closes connections whose client is gone or does not read.
+/// From this age on, a response announces the end of its connection. An end without notice could cross the client's next
+/// request. If the client is gone or does not read, the connection ends one idle timeout later.
 const MAX_AGE: Duration = Duration::from_secs(60);
 
 /// The time for a response in progress to finish when its connection reaches the maximum age, or at a shutdown.
@@ -214,13 +219,18 @@ async fn serve_connection(stream: TcpStream, entry: ConnectionEntry, mut stopped
         _ = stopped.changed() => return,
     };
     let Some((caller, stream)) = accepted else { return };
+    let idle_timeout = lock(&entry.server.table).limits.idle_timeout;
+    let opened = Instant::now();
     let service = service_fn(|request| async {
-        let answer = entry.respond(request, caller).await;
-        Ok::<_, Infallible>(answer.unwrap_or_else(|refusal| refusal.response()))
+        let mut answer = entry.respond(request, caller).await.unwrap_or_else(|refusal| refusal.response());
+        if opened.elapsed() >= MAX_AGE {
+            answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(answer)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(READ_TIMEOUT)
+        .header_read_timeout(idle_timeout)
         .max_buf_size(MAX_HEADER_BYTES)
         .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service);
@@ -230,7 +240,7 @@ async fn serve_connection(stream: TcpStream, entry: ConnectionEntry, mut stopped
         // Connection errors are the client's concern and are not logged.
         _ = connection.as_mut() => return,
         _ = stopped.changed() => {}
-        () = sleep(MAX_AGE) => if lock(&entry.server.table).has_request(entry.number) {
+        () = sleep(MAX_AGE + idle_timeout) => if lock(&entry.server.table).has_request(entry.number) {
             grace += entry.server.response_timeout;
         }
     }
@@ -423,7 +433,7 @@ mod tests {
     async fn request_body_counts_only_until_it_is_dropped() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let limits = ConnectionLimits { connections: 8, body_bytes: 8, all_body_bytes: 8 };
+        let limits = ConnectionLimits { connections: 8, body_bytes: 8, all_body_bytes: 8, ..AGENT_LIMITS };
         let port = HttpPort { limits, ..HttpPort::plain(listener, READ_TIMEOUT) };
         let (sender, mut received) = mpsc::unbounded_channel();
         let answer = move |request: Request<Bytes>| {

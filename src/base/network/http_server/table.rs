@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 /// The connections of a port. Dropping a `T` closes its connection.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub struct ConnectionLimits {
     pub body_bytes: usize,
     /// The total size of the request and response bodies in memory.
     pub all_body_bytes: usize,
+    /// How long a connection waits for the complete header of its next request.
+    pub idle_timeout: Duration,
 }
 
 #[derive(Debug)]
@@ -142,7 +145,8 @@ mod tests {
 
     impl TestTable {
         fn new(connections: usize) -> Self {
-            let bounds = ConnectionLimits { connections, body_bytes: 10, all_body_bytes: 20 };
+            let bounds =
+                ConnectionLimits { connections, body_bytes: 10, all_body_bytes: 20, idle_timeout: Duration::MAX };
             Self { table: ConnectionTable::new(bounds), open: Vec::new() }
         }
 
