@@ -25,6 +25,7 @@ mod evaluator;
 mod removal;
 mod stop;
 mod joint_stop;
+mod release;
 mod conditions;
 mod replication;
 mod pollers;
@@ -48,6 +49,7 @@ pub use peer_failures::PeerFailures;
 pub use peer_links::{PeerLink, PeerLinks};
 pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
 pub use quorum_state::describe_voter;
+pub use release::{QueriedPeers, may_release};
 pub use replication::{IncomingReplicas, ReplicationHistory, ReplicationObservation};
 pub use shutdown::{ShutdownPhase, ShutdownTimeouts};
 pub use startup::log_dirs::{RecoveryScanner, observe_log_dirs};
@@ -56,7 +58,7 @@ pub use status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, ListenerPort, LogRecovery,
     QuorumEvaluation, QuorumState, QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
 };
-pub use stop::{ANNOUNCEMENT_DELAY, MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
+pub use stop::{MAX_OBSERVATION_AGE, PeerShutdown, PeerShutdownPhase, StopInputs};
 pub use visibility::{AccessObstacles, UnknownPeer};
 pub use vital_signs::VitalSigns;
 pub use voters::{join_ids, majority};

@@ -76,7 +76,7 @@ pub enum PeerShutdownPhase {
 pub const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(30);
 
 /// How long an announcement takes to reach every peer. Agents query each other every second, within a second.
-pub const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
+pub(super) const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
 
 /// A replica that is out of sync for longer may be stuck, and a restart of its broker may repair it.
 const MAX_CATCH_UP_TIME: Duration = Duration::from_mins(5);

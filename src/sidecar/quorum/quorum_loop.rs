@@ -20,9 +20,9 @@ use crate::node::QuorumClientConfig;
 use crate::operations::membership;
 use crate::operations::membership::{UpgradeCheck, VoterChanges};
 use crate::quorum::{
-    ANNOUNCEMENT_DELAY, BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, DurableEnds, JointStop,
-    ListenerPort, ListenerState, NodeConfig, OwnListenerObservation, QuorumEvaluation, QuorumEvaluator,
-    QuorumObservation, QuorumPoller, QuorumState, ShutdownPhase, StopFinding, dial_controllers, quorum_conditions,
+    BrokerEvaluation, BrokerPoller, BrokerStatus, ControllerEvaluation, DurableEnds, ListenerPort, ListenerState,
+    NodeConfig, OwnListenerObservation, QueriedPeers, QuorumEvaluation, QuorumEvaluator, QuorumObservation,
+    QuorumPoller, QuorumState, ShutdownPhase, StopFinding, dial_controllers, may_release, quorum_conditions,
 };
 use crate::sidecar::quorum::handover_limit::HandoverLimit;
 use crate::sidecar::quorum::partition_watch::PartitionWatch;
@@ -263,17 +263,16 @@ impl QuorumLoop {
     fn advance_shutdown(&mut self, context: &SidecarContext) {
         self.stop_check.borrow_mut().record_round(&mut self.evaluator);
         let stop = self.stop_check.borrow().evaluate();
-        let is_after_announcement = |at: Option<SystemTime>| stop.announced_at.is_some() && stop.announced_at < at;
-        // The only controller waits for no peer, but it too must learn whether all nodes stop.
-        let delay = if self.controllers.nodes.len() > 1 { ANNOUNCEMENT_DELAY } else { Duration::ZERO };
-        let known_until = self.stop_check.borrow().all_queried_at.and_then(|at| at.checked_sub(delay));
-        let are_peers_queried = context.inputs.is_none() || is_after_announcement(known_until);
-        let is_observed = is_after_announcement(stop.observed_at) && are_peers_queried;
-        let mut may_stop = (is_observed && stop.blockers.is_empty()) || stop.is_unobservable();
-        let mut phase = self.shutdown().with_blockers(&stop.blockers);
+        let peers = if context.inputs.is_some() {
+            let all_queried_at = self.stop_check.borrow().all_queried_at;
+            QueriedPeers::Listed { all_queried_at, is_alone: self.controllers.nodes.len() <= 1 }
+        } else {
+            QueriedPeers::NotListed
+        };
         let joint_stop = self.stop_check.borrow().joint_stop(&self.controllers.nodes);
-        if let Some(turn) = joint_stop {
-            may_stop = turn == JointStop::Now;
+        let may_stop = may_release(&stop, peers, joint_stop);
+        let mut phase = self.shutdown().with_blockers(&stop.blockers);
+        if joint_stop.is_some() {
             phase = phase.following_peer();
         }
         if phase.released_at().is_none() {

@@ -1,0 +1,75 @@
+//! Decides when a node that has announced its shutdown is released.
+
+use std::time::{Duration, SystemTime};
+
+use crate::quorum::joint_stop::JointStop;
+use crate::quorum::status::StopDecision;
+use crate::quorum::stop::ANNOUNCEMENT_DELAY;
+
+/// The other agents, whose announcements a node must know before it stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueriedPeers {
+    /// An attached agent has no list of them.
+    NotListed,
+    /// `all_queried_at` is when the last query of all of them began.
+    Listed { all_queried_at: Option<SystemTime>, is_alone: bool },
+}
+
+/// Only observations from after the announcement count. If all nodes stop, the node's turn decides.
+pub fn may_release(stop: &StopDecision, peers: QueriedPeers, joint_stop: Option<JointStop>) -> bool {
+    if let Some(turn) = joint_stop {
+        return turn == JointStop::Now;
+    }
+    let is_after_announcement = |at: Option<SystemTime>| stop.announced_at.is_some() && stop.announced_at < at;
+    let are_peers_known = match peers {
+        QueriedPeers::NotListed => true,
+        QueriedPeers::Listed { all_queried_at, is_alone } => {
+            // The only controller waits for no peer, but it too must learn whether all nodes stop.
+            let delay = if is_alone { Duration::ZERO } else { ANNOUNCEMENT_DELAY };
+            is_after_announcement(all_queried_at.and_then(|at| at.checked_sub(delay)))
+        }
+    };
+    let is_observed = is_after_announcement(stop.observed_at) && are_peers_known;
+    (is_observed && stop.blockers.is_empty()) || stop.is_unobservable()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Reason;
+    use crate::quorum::status::StopFinding;
+    use crate::quorum::testing::at;
+
+    /// Of a stop that was announced at second 10.
+    fn observed(second: u64) -> StopDecision {
+        StopDecision {
+            announced_at: Some(at(10)),
+            observed_at: Some(at(second)),
+            released_at: None,
+            blockers: vec![],
+            notes: vec![],
+            removal_blockers: vec![],
+            may_stop_with: vec![],
+        }
+    }
+
+    #[test]
+    fn release_needs_observations_after_the_announcement() {
+        let queried = |second, is_alone| QueriedPeers::Listed { all_queried_at: Some(at(second)), is_alone };
+        let check = |second, peers, want| assert_eq!(may_release(&observed(second), peers, None), want, "{peers:?}");
+        check(11, queried(14, false), true);
+        check(10, queried(14, false), false);
+        check(11, queried(13, false), false);
+        check(11, queried(11, true), true);
+        check(11, queried(10, true), false);
+        check(11, QueriedPeers::Listed { all_queried_at: None, is_alone: true }, false);
+        check(11, QueriedPeers::NotListed, true);
+    }
+
+    #[test]
+    fn only_a_joint_stop_overrides_a_blocker() {
+        let stop = StopDecision { blockers: vec![StopFinding::new(Reason::PartitionsAtMinIsr, "")], ..observed(11) };
+        assert!(!may_release(&stop, QueriedPeers::NotListed, None));
+        assert!(may_release(&stop, QueriedPeers::NotListed, Some(JointStop::Now)));
+    }
+}
