@@ -33,6 +33,10 @@ use crate::kubernetes::ApiError;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
 use crate::state::{LogEnds, MAX_LOG_ENDS_BYTES, RevocationList};
 
+/// The words in a refusal of the webhook by which `doctor` sees that it does not reach an agent. The reason of the refusal
+/// does not tell that, and the webhook may be of an earlier release, so they must not change.
+pub(crate) const NOT_QUERIED: &str = "cannot be queried";
+
 /// A request to an agent that did not succeed.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {

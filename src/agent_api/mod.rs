@@ -13,6 +13,7 @@ mod server;
 
 pub use address::{AgentListenAddresses, host_names, listen_addresses, local_read_address, read_address};
 pub use agent_target::AgentTarget;
+pub(crate) use client::NOT_QUERIED;
 pub use client::{
     AgentError, ask_for_recovery, check_liveness, check_other_safe_to_remove, check_safe_to_remove, check_safe_to_stop,
     fetch_client_sidecar, fetch_clients, fetch_formation, fetch_log_ends, fetch_order_status, fetch_peer_certificates,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent_api::{AgentError, AgentTarget, check_other_safe_to_remove, check_safe_to_remove};
+use crate::agent_api::{AgentError, AgentTarget, NOT_QUERIED, check_other_safe_to_remove, check_safe_to_remove};
 use crate::base::HasReason;
 use crate::inject::{AbsentAgent, RemovedPod};
 use crate::webhook::check_slots::CheckSlots;
@@ -84,7 +84,7 @@ pub(crate) fn not_queried(pod: &str, error: &AgentError) -> String {
         // Without the text of the response, which may be from any program in the pod.
         other => other.reason().name().to_owned(),
     };
-    format!("the agent of {pod} cannot be queried: {cause}")
+    format!("the agent of {pod} {NOT_QUERIED}: {cause}")
 }
 
 #[cfg(test)]

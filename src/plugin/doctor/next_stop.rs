@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::agent_api::NOT_QUERIED;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, DoctorSeverity, NextCommand};
@@ -45,7 +46,7 @@ async fn unchecked_eviction(api: &ApiClient, pod: &ClusterPod) -> Option<String>
     let path = ApiResource::PODS.named(api.namespace(), pod.name()).ok()?.subresource("eviction").dry_run();
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name()}});
     match api.create::<Value>(&path, &eviction).await {
-        Err(ApiError::Rejected { message, .. }) if message.contains("cannot be queried") => Some(message),
+        Err(ApiError::Rejected { message, .. }) if message.contains(NOT_QUERIED) => Some(message),
         Ok(_) | Err(_) => None,
     }
 }
