@@ -170,7 +170,7 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// The agents could not complete what `kubectl kraftlet scale` would begin: the quorum is static, or the settings
     /// have `formed: false` or `manual` in `membership`.
     ///
-    /// [Make the quorum dynamic](../scaling.md#change-a-static-quorum-into-a-dynamic-one), or change
+    /// [Make the quorum dynamic](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one), or change
     /// that setting.
     PoolNotScalable,
 

@@ -49,7 +49,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     BrokerRebalanced,
 
     /// Replicas are moved to the broker: by `kubectl kraftlet rebalance`, or because it is
-    /// [optional](../scaling.md#autoscale-brokers).
+    /// [optional](../how-to/without-helm.md#autoscale-brokers).
     ///
     /// Wait. Large partitions take long. If the command was interrupted, run it again.
     BrokerRebalancing,

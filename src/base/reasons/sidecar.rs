@@ -148,12 +148,12 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The quorum is dynamic.
     ///
     /// If it was static before, continue with [steps 2 and
-    /// 3](../scaling.md#change-a-static-quorum-into-a-dynamic-one).
+    /// 3](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one).
     QuorumDynamic,
 
     /// The quorum has become dynamic, but the settings still have a static one.
     ///
-    /// Continue with [steps 2 and 3](../scaling.md#change-a-static-quorum-into-a-dynamic-one).
+    /// Continue with [steps 2 and 3](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one).
     QuorumMigrationUnfinished,
 
     /// The registrations of removed controllers do not block an upgrade any more.
@@ -204,7 +204,7 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The settings have changed. Kafka uses them after a restart.
     ///
     /// Run `kubectl kraftlet restart --only-pending`. A change of the controllers of a static quorum has [its own
-    /// steps](../scaling.md#in-a-static-quorum).
+    /// steps](../how-to/without-helm.md#in-a-static-quorum).
     RestartPending,
 
     /// Kafka runs, but the pod could not start again with the present settings.

@@ -89,7 +89,7 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// The disk is empty, and the settings list this node as a voter of a static quorum. The leader does not: it still
     /// runs with the old settings.
     ///
-    /// Continue with [the steps for a static quorum](../scaling.md#in-a-static-quorum), for one
+    /// Continue with [the steps for a static quorum](../how-to/without-helm.md#in-a-static-quorum), for one
     /// controller at a time.
     EmptyDiskControllerNotVoter,
 

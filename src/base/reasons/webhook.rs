@@ -172,7 +172,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// would lose their votes at their next restart.
     ///
     /// Follow the [steps to a dynamic
-    /// quorum](../scaling.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never
+    /// quorum](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never
     /// run, only set `kraftlet.dev/accept: QuorumTypeChanged` on the ConfigMap.
     QuorumTypeChanged,
 

@@ -193,7 +193,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["quorum.type"],
         kind: ChangeKind::Stages,
-        note: "Only [from static to dynamic](../scaling.md#change-a-static-quorum-into-a-dynamic-one).",
+        note: "Only [from static to dynamic](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one).",
         check: Some(members::quorum_type),
     },
     ChangeRule {

@@ -44,7 +44,7 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
     let is_smaller = (replicas as usize) < pool.ordinals().len();
     let message = if has_voters && cluster.quorum == QuorumVoters::Static {
         "the quorum is static, so its voters change only when all controllers restart. First make it dynamic with \
-         kubectl kraftlet upgrade --dynamic-quorum (docs/scaling.md)"
+         kubectl kraftlet upgrade --dynamic-quorum (docs/how-to/without-helm.md)"
     } else if has_voters && !cluster.formed {
         "the settings have formed: false, so new controllers could form a second quorum; want formed: true"
     } else if has_voters && cluster.membership.controllers == MembershipMode::Manual {
