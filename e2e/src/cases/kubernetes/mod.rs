@@ -122,7 +122,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),
         case(NEWEST, "pod-certificates", COMBINED_PODS, pod_certificates::run),
-        case(NEWEST, "guides-of-sources", &[], guides::other_sources),
+        case(NEWEST, "guides-of-sources", COMBINED_PODS, guides::sources::run),
         case(NEWEST, "autoscaling", autoscaling::PODS, autoscaling::run),
         case(NEWEST, "attacked", &[], overload::run),
         TestCase { weight: WHOLE_MACHINE, ..case(NEWEST, "fleet", &[], fleet::run) },

@@ -3,10 +3,10 @@
 pub(super) mod clients;
 pub(super) mod cas;
 pub(super) mod changes;
+pub(super) mod sources;
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
 use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
@@ -28,19 +28,4 @@ pub(super) fn without_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow("how-to/without-helm.md#Remove everything")?;
     // The page ends with the removal of webhook and signer, which the next cases need.
     kafka.cluster.install(kafka.context)
-}
-
-/// The guides that start a cluster of their own, with certificates from another source.
-pub(super) fn other_sources(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let _cert_manager = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
-    let reader = PageReader::new(kafka)?;
-    let guides = [
-        ("certificates.md#Start a cluster with cert-manager", "payments-0"),
-        ("certificates.md#Pod certificates", "metrics-0"),
-    ];
-    for (page, pod) in guides {
-        create_volume(kafka, pod)?;
-        reader.follow(page)?;
-    }
-    Ok(())
 }
