@@ -18,7 +18,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run)
             .exclusive("cargo")
             .needs_programs(&[PROMTOOL]),
-        TestCase::standalone(CaseTag::Source, "source/twelve-years", 50, twelve_years)
+        TestCase::standalone(CaseTag::Source, "source/twelve-years", 6, twelve_years)
             .exclusive("cargo")
             .needs_programs(&[PROMTOOL]),
     ]
