@@ -1,4 +1,4 @@
-//! Nodes are killed or suspended, are rejected by their peers, or lose their disk. The agents of all nodes must report
+//! Nodes are killed or suspended, or are rejected by their peers. The agents of all nodes must report
 //! the right state, and the probes of the other nodes must not fail.
 //!
 //! A voter counts as silent after controller.quorum.fetch.timeout.ms (2 s), a broker as fenced after
@@ -20,10 +20,6 @@ const HOLD_S: u64 = 3;
 /// The topics of the scenarios start with this text. They have three replicas and min.insync.replicas=2.
 const TOPIC_PREFIX: &str = "kept";
 
-/// The default run leaves these scenarios out. It has the loss of the leader in `controller-frozen`, and that of a disk in
-/// `kafka/empty-disk/static`.
-const REPEATED: [&str; 2] = ["leader-killed", "disk-emptied"];
-
 type FaultScenario = fn(&mut FaultyNodesTest<'_>) -> Result<()>;
 
 /// One case for each scenario. Those with the same spec share a cluster. The scenario that removes a disk comes last,
@@ -31,18 +27,16 @@ type FaultScenario = fn(&mut FaultyNodesTest<'_>) -> Result<()>;
 pub(crate) fn cases() -> Vec<TestCase> {
     let combined = ClusterSpec::new("4.4.0", NodeLayout::Combined);
     let dedicated = ClusterSpec::new("3.9.2", NodeLayout::Dedicated).quorum(QuorumType::Dynamic);
-    let scenarios: [(&ClusterSpec, &str, FaultScenario); 11] = [
+    let scenarios: [(&ClusterSpec, &str, FaultScenario); 9] = [
         (&dedicated, "controller-frozen", controller_suspended),
         (&dedicated, "majority-killed", majority_killed),
         (&dedicated, "broker-frozen", broker_suspended),
         (&dedicated, "brokers-killed", brokers_killed),
         (&dedicated, "controller-untrusted", controller_untrusted),
         (&combined, "follower-killed", follower_killed),
-        (&combined, "leader-killed", leader_killed),
         (&combined, "majority-killed", majority_killed),
         (&combined, "controller-frozen", controller_suspended),
         (&combined, "slow-start", slow_start),
-        (&combined, "disk-emptied", disk_lost),
     ];
     let mut cases = Vec::new();
     let in_suite = |case: TestCase, spec: &ClusterSpec| if *spec == combined { case } else { case.only_in_all() };
@@ -61,8 +55,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
             scenario(&mut test)?;
             test.agents.verify_others_unaffected(from)
         });
-        let case = if name == "disk-emptied" { case.breaks_cluster() } else { case };
-        cases.push(if REPEATED.contains(&name) { case.only_in_all() } else { in_suite(case, spec) });
+        cases.push(in_suite(case, spec));
     }
     cases
 }
@@ -207,16 +200,6 @@ fn follower_killed(test: &mut FaultyNodesTest<'_>) -> Result<()> {
     test.expect_health()
 }
 
-fn leader_killed(test: &mut FaultyNodesTest<'_>) -> Result<()> {
-    let leader = test.leader()?;
-    test.agents.set_faulty([&leader]);
-    test.kill(&leader)?;
-    test.expect_one_voter_faulty("Silent")?;
-    test.context.verify(&format!("the quorum has another leader than {leader}"), test.leader()? != leader)?;
-    test.cluster.start_kafka(&leader)?;
-    test.expect_health()
-}
-
 /// Without a quorum, brokers and combined nodes must stay ready. They must not stop, because no other broker could take
 /// over their partitions. A dedicated controller is not ready without a quorum.
 fn majority_killed(test: &mut FaultyNodesTest<'_>) -> Result<()> {
@@ -322,26 +305,6 @@ fn controller_untrusted(test: &mut FaultyNodesTest<'_>) -> Result<()> {
     test.expect_for(3 * HOLD_S, &expectations)?;
     test.stop_pod(&pod)?;
     fs::remove_dir_all(&stores)?;
-    test.cluster.start_pod(&pod)?;
-    test.expect_health()
-}
-
-/// The volume of a voter is replaced by an empty one. Init must format it again, because the other voters have every
-/// record.
-fn disk_lost(test: &mut FaultyNodesTest<'_>) -> Result<()> {
-    let [pod, _] = test.followers()?;
-    test.agents.set_faulty([&pod]);
-    test.stop_pod(&pod)?;
-    fs::remove_dir_all(test.cluster.node(&pod)?.data_folder())?;
-    // The agent of the stopped pod does not run either.
-    let expectations = [
-        (NotFaulty, "livez", "200"),
-        (NotFaulty, "readyz", "200"),
-        (NotFaulty, "quorum", "Degraded"),
-        (NotFaulty, "spare", "0"),
-        (Voters, "safe-to-stop", "503 .*QuorumMajorityAtRisk.*"),
-    ];
-    test.agents.expect(test.context, HOLD_S, &expectations)?;
     test.cluster.start_pod(&pod)?;
     test.expect_health()
 }

@@ -69,8 +69,6 @@ pub struct TestCase {
     pub exclusive: Vec<&'static str>,
     /// The case is skipped on a machine that cannot meet them.
     pub prerequisites: Vec<Prerequisite>,
-    /// Whether the shared cluster is unusable after the case.
-    pub breaks_cluster: bool,
     pub body: CaseBody,
 }
 
@@ -88,16 +86,7 @@ impl TestCase {
             CaseTag::Java | CaseTag::Kafka | CaseTag::Kubernetes | CaseTag::Bench => machine::KAFKA.to_vec(),
         };
         let suite = CaseSuite::Default;
-        Self {
-            name: name.into(),
-            tag,
-            suite,
-            weight,
-            exclusive: Vec::new(),
-            prerequisites,
-            breaks_cluster: false,
-            body,
-        }
+        Self { name: name.into(), tag, suite, weight, exclusive: Vec::new(), prerequisites, body }
     }
 
     /// A case of the default suite that uses a shared cluster and leaves it unchanged.
@@ -133,11 +122,6 @@ impl TestCase {
     /// A case of `--all` that has the machine for itself. Its resource excludes the cases in the background.
     pub fn benchmark(name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
         Self::standalone(CaseTag::Bench, name, WHOLE_MACHINE, body).exclusive(CARGO).only_in_all()
-    }
-
-    /// The case may leave the shared cluster unusable. The next case gets a new one.
-    pub fn breaks_cluster(self) -> Self {
-        Self { breaks_cluster: true, ..self }
     }
 
     pub fn only_in_all(self) -> Self {

@@ -184,7 +184,7 @@ impl<'a> TestRun<'a> {
         let context = CaseContext::new(self.testbed, folder.clone(), &log, self.options.nocapture)?;
         let result = catch_unwind(AssertUnwindSafe(|| match &case.body {
             CaseBody::Standalone(body) => body(&context),
-            CaseBody::Shared(spec, body) => self.run_shared(&context, spec, case.breaks_cluster, shared, body),
+            CaseBody::Shared(spec, body) => self.run_shared(&context, spec, shared, body),
             CaseBody::Kubernetes(setup, body) => {
                 let profile = if self.options.dev_binary { BuildProfile::Dev } else { setup.profile };
                 self.kubernetes.with(&context, KubernetesSetup { profile, ..*setup }, |cluster| body(&context, cluster))
@@ -215,12 +215,11 @@ impl<'a> TestRun<'a> {
         anyhow::bail!("{logs}\n{message}")
     }
 
-    /// Runs a case in the shared cluster, and fails if the case has changed the cluster without declaring it.
+    /// Runs a case in the shared cluster, and fails if the case has changed the cluster.
     fn run_shared(
         &self,
         context: &CaseContext<'_>,
         spec: &ClusterSpec,
-        breaks_cluster: bool,
         shared: &mut SharedSlot,
         body: &(dyn Fn(&CaseContext<'_>, &mut TestCluster) -> Result<()> + Send + Sync),
     ) -> Result<()> {
@@ -233,7 +232,7 @@ impl<'a> TestRun<'a> {
         }
         let Some(current) = &mut shared.cluster else { return Ok(()) };
         body(context, &mut current.cluster)?;
-        if breaks_cluster { shared.end() } else { current.verify_unchanged() }
+        current.verify_unchanged()
     }
 }
 

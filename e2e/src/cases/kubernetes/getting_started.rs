@@ -18,10 +18,6 @@ const BOOTSTRAP_HOST: &str = "events-bootstrap.kafka.svc.cluster.local";
 
 type GuideSteps = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
-pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    continue_with(kafka, connect_librdkafka)
-}
-
 /// Follows the page, and takes `steps` before it removes the cluster.
 pub(super) fn continue_with(kafka: &mut KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
     let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
@@ -45,7 +41,7 @@ fn follow(kafka: &KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
 }
 
 /// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
-fn connect_librdkafka(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+pub(super) fn connect_librdkafka(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let mut hosts = append_to(&reader.folder.join("hosts"))?;
     let service_ip = kafka.cluster.field(NAMESPACE, "service", "events-bootstrap", "{.spec.clusterIP}")?;
     writeln!(hosts, "{service_ip} {BOOTSTRAP_HOST} events-bootstrap.kafka other.kafka")?;

@@ -79,7 +79,6 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "chart", &[], chart::run).needs([GO]),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
-        case(USUAL, "getting-started", COMBINED_PODS, getting_started::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
         case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),
         case(USUAL, "guides/clients", COMBINED_PODS, guides::clients::run).needs_programs(&[apt::KCAT, apt::PIP]),

@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::cases::kubernetes::combined::create_volume;
-use crate::cases::kubernetes::getting_started::continue_with;
+use crate::cases::kubernetes::getting_started::{connect_librdkafka, continue_with};
 use crate::cases::kubernetes::guides::clients::prepare_outside_client;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
@@ -17,6 +17,7 @@ use crate::repository;
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
+        connect_librdkafka(kafka, reader)?;
         create_volume(kafka, "events-3")?;
         create_volume(kafka, "events-4")?;
         reader.follow("scaling.md#Add nodes")?;
