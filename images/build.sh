@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 # The JMX exporter has 3 MB of these.
-MAX_BYTES=$((40 * 1000 * 1000))
+MAX_BYTES=$((35 * 1000 * 1000))
 
 usage() {
     cat <<'TEXT'
