@@ -5,3 +5,6 @@ storageClassName: growing
 image: {pullPolicy: Never}
 settings:
   superUsers: ["User:CN=shop", "User:CN=thief"]
+  clients:
+    allow:
+    - {namespace: life, serviceAccount: default, lifetime: 2m}

@@ -116,7 +116,7 @@ async fn renew(state: &ClientSidecarState, signer: &SignerClient, schedule: Clie
             }
             Err(error) => {
                 failures = failures.saturating_add(1);
-                let text = BoundedText::new(error_chain(&error));
+                let text = describe_failure(&error);
                 *lock(&state.error) = Some(text.clone());
                 // The first request of most pods comes before the API server has their address.
                 let is_usual = failures == 1 && error.is_retryable();
@@ -129,6 +129,14 @@ async fn renew(state: &ClientSidecarState, signer: &SignerClient, schedule: Clie
         let delay = schedule.delay(leaf, failures, SystemTime::now());
         tokio::join!(sleep(ORDER_INTERVAL), wait(&state.refresh_ordered, delay));
     }
+}
+
+fn describe_failure(error: &ReportedError) -> BoundedText {
+    let mut text = error_chain(error);
+    if error.reason() == Reason::SignerNotTrusted {
+        text += "; if kraftlet was installed again after this pod was created, delete the pod";
+    }
+    BoundedText::new(text)
 }
 
 async fn refresh(

@@ -105,7 +105,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// since it started, so recreate the pod.
     CertificateUnknown,
 
-    /// The sidecar of an application cannot write its files, or has none yet.
+    /// The sidecar of an application cannot renew or write its files, or has none yet.
     ///
     /// Read the log of the container `kraftlet-client`, or of `kraftlet-client-init` if the pod has not started. Both
     /// try again.

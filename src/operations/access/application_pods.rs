@@ -74,6 +74,21 @@ pub(crate) async fn query_pod(
     status_of(pod, agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await)
 }
 
+/// Queries only as many of the oldest pods as one round has, so that the time does not grow with the applications.
+pub(crate) async fn query_oldest<'a>(
+    session: &ClusterSession,
+    mut pods: Vec<&'a ClusterPod>,
+) -> Vec<(&'a ClusterPod, Result<ClientSidecarStatus, AgentError>)> {
+    pods.sort_by_key(|pod| pod.created_at());
+    pods.truncate(MAX_CONCURRENT_QUERIES);
+    let query = |pod: &&ClusterPod| {
+        let target = sidecar(session, &pod.metadata.namespace, pod.name());
+        async move { agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+    };
+    let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(query))).await;
+    pods.into_iter().zip(responses).collect()
+}
+
 async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Vec<ApplicationPod>, ApiError> {
     let own_namespace = session.api.namespace();
     let mut pods: Vec<Value> = session.api.list(&ApiResource::PODS.in_namespace(namespace)?, CLIENT_ANNOTATION).await?;

@@ -69,19 +69,34 @@ fn describe_expiring(certificate: &PresentedCertificate, applications: &[Cluster
 /// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
 /// cluster's ConfigMap in `namespace`.
 pub(super) fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
-    let annotation = pod.metadata.annotations.client.as_ref();
-    let is_of_cluster = annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
-        reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
-    });
     let is_late = pod.created_at().is_some_and(|created| SystemTime::from(created) + MAX_INIT_DURATION < now);
-    is_of_cluster && is_late && pod.is_running(CLIENT_INIT_CONTAINER)
+    uses_settings(pod, namespace, settings) && is_late && pod.is_running(CLIENT_INIT_CONTAINER)
+}
+
+pub(super) fn uses_settings(pod: &ClusterPod, namespace: &str, settings: &str) -> bool {
+    let annotation = pod.metadata.annotations.client.as_ref();
+    annotation.and_then(|text| text.parse::<SettingsReference>().ok()).is_some_and(|reference| {
+        reference.name() == settings && reference.namespace(&pod.metadata.namespace) == namespace
+    })
+}
+
+/// Each pod comes with the error of its sidecar's last request to the signer.
+pub(super) fn failing_renewals(failures: &[(&ClusterPod, BoundedText)]) -> Option<DoctorFinding> {
+    let (_, first_error) = failures.first()?;
+    let cause = "pods cannot renew their certificates, and cannot connect after these have expired";
+    let found = CheckedObject::new(DoctorArea::Kafka, "applications").warning(Reason::ClientFilesNotWritten, cause);
+    Some(found.with_evidence(first_error).with_evidence_lines(failures.iter().map(|(pod, _)| describe_pod(pod))))
+}
+
+fn describe_pod(pod: &ClusterPod) -> String {
+    format!("pod {} in namespace {}", pod.name(), pod.metadata.namespace)
 }
 
 /// `log` is that of the init container of the first pod, if it could be read.
 pub(super) fn waiting_applications(pods: &[ClusterPod], log: Option<&str>) -> DoctorFinding {
     let cause = format!("pods do not start, because their container {CLIENT_INIT_CONTAINER} gets no certificate");
     let last_line = log.and_then(|log| log.lines().last()).map(without_secrets);
-    let names = pods.iter().map(|pod| format!("pod {} in namespace {}", pod.name(), pod.metadata.namespace));
+    let names = pods.iter().map(describe_pod);
     let found = CheckedObject::new(DoctorArea::Kafka, "applications").warning(Reason::ClientFilesNotWritten, cause);
     found.with_evidence_lines(last_line).with_evidence_lines(names)
 }

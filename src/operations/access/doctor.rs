@@ -1,4 +1,4 @@
-//! Checks the clients that the nodes have seen, and the applications that wait for their first certificate.
+//! Checks the clients that the nodes have seen, and the applications that get no certificate.
 //!
 //! This file does I/O.
 
@@ -11,8 +11,11 @@ use crate::base::error_chain;
 use crate::cluster::Cluster;
 use crate::diagnosis::DoctorReport;
 use crate::health::Snapshot;
-use crate::kubernetes::{ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, restored_at_key};
+use crate::kubernetes::{
+    ApiResource, ApiResult, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, CLIENT_SIDECAR_CONTAINER, restored_at_key,
+};
 use crate::operations::access::agent_reports::collect_clients;
+use crate::operations::access::application_pods::query_oldest;
 use crate::operations::access::client_checks;
 use crate::session::{ClusterSession, published_data, read_last_lines};
 use crate::workloads::ClusterPod;
@@ -60,6 +63,11 @@ pub(crate) async fn check_applications(
             }
         }
     }
+    let is_renewing = |pod: &&ClusterPod| {
+        pod.is_running(CLIENT_SIDECAR_CONTAINER)
+            && settings.keys().any(|name| client_checks::uses_settings(pod, own_namespace, name))
+    };
+    check_renewals(session, applications.iter().filter(is_renewing).collect(), report).await;
     let waiting = Vec::from_iter(applications.iter().filter(is_waiting).cloned());
     let Some(first) = waiting.first() else { return applications };
     let api = session.api.with_namespace(&first.metadata.namespace);
@@ -73,6 +81,23 @@ pub(crate) async fn check_restore(session: &ClusterSession, report: &mut DoctorR
     let published = published_data(session).await.unwrap_or_default();
     let restored_at = published.get(&restored_at_key(&session.cluster)).and_then(|text| text.parse().ok());
     report.all.extend(restored_at.and_then(|at| client_checks::recent_restore(at, Timestamp::now())));
+}
+
+async fn check_renewals(session: &ClusterSession, pods: Vec<&ClusterPod>, report: &mut DoctorReport) {
+    let mut failures = Vec::new();
+    let mut unchecked = None;
+    for (pod, response) in query_oldest(session, pods).await {
+        match response {
+            // Pods with `hostNetwork` share the port.
+            Ok(status) if status.pod_uid.as_str() != pod.metadata.uid => {}
+            Ok(status) => failures.extend(status.error.map(|error| (pod, error))),
+            Err(error) => unchecked = Some(format!("the renewals of pod {}: {}", pod.name(), error_chain(&error))),
+        }
+    }
+    report.all.extend(client_checks::failing_renewals(&failures));
+    if let Some(text) = unchecked {
+        report.add_unchecked(text);
+    }
 }
 
 async fn list_applications(session: &ClusterSession, namespace: &str) -> ApiResult<Vec<ClusterPod>> {

@@ -140,6 +140,7 @@ fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
 }
 
 fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    recreate_application(reader)?;
     reader.follow(&format!("{BACKUP_GUIDE}#Back up"))?;
     let begun = Instant::now();
     let delete = || reader.run("kubectl delete namespace kafka --wait=false\n", "");
@@ -149,11 +150,31 @@ fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     delete_volumes(kafka)?;
     reader.follow(&format!("{BACKUP_GUIDE}#Restore"))?;
+    // The signer then creates a new CA for itself, as it does if it is installed before the CAs are restored.
+    reader.run("kubectl delete secret kraftlet-serving -n kraftlet-ca\n", "")?;
     kafka.cluster.install(kafka.context)?;
     kafka.context.eventually("webhook and signer work", || kafka.expect_plugin_succeeds(&["check"]))?;
     install(kafka, reader, "")?;
     reader.follow(&format!("{BACKUP_GUIDE}#Check the restore"))?;
-    expect_records(kafka, reader)
+    expect_records(kafka, reader)?;
+
+    kafka.context.eventually("doctor names the application from before the loss", || {
+        reader.run("kubectl kraftlet doctor\n", "ClientFilesNotWritten\ninstalled again\npod survivor")
+    })?;
+    recreate_application(reader)?;
+    kafka.context.eventually("its new pod has no finding", || {
+        let report = kafka.expect_plugin_succeeds(&["doctor"])?.output();
+        wait::holds(!report.contains("survivor"), || report)
+    })
+}
+
+fn recreate_application(reader: &PageReader<'_>) -> Result<()> {
+    let pod = repository().join("e2e/kubernetes/life-application.yaml");
+    let pod = pod.display();
+    reader.run(
+        &format!("kubectl replace --force -f {pod}; kubectl wait -f {pod} --for=condition=Ready --timeout=5m\n"),
+        "",
+    )
 }
 
 /// The new cluster has a dedicated controller, and is removed after its namespace.
