@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use serde_json::json;
 
 use crate::cases::joint_stop::{CLEAN_SHUTDOWN_FILE, JOINT_STOP_LINE};
 use crate::cases::kubernetes::combined::create_volumes;
@@ -67,12 +68,17 @@ fn live(kafka: &mut KafkaPods<'_>) -> Result<()> {
     install_anew(kafka, &first)
 }
 
-fn install(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, flags: &str) -> Result<()> {
+fn create_growing_volumes(kafka: &KafkaPods<'_>, size: &str) -> Result<()> {
     create_volumes(kafka)?;
     for pod in &kafka.pods {
-        let patch = r#"{"spec": {"storageClassName": "growing"}}"#;
-        kafka.kubectl(&["patch", "pv", &format!("{NAMESPACE}-{pod}"), "-p", patch])?;
+        let patch = json!({"spec": {"storageClassName": "growing", "capacity": {"storage": size}}}).to_string();
+        kafka.kubectl(&["patch", "pv", &format!("{NAMESPACE}-{pod}"), "-p", &patch])?;
     }
+    Ok(())
+}
+
+fn install(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, flags: &str) -> Result<()> {
+    create_growing_volumes(kafka, "10Gi")?;
     let values = repository().join("e2e/kubernetes/life-values.yaml");
     reader.run(
         &format!("helm install events manifests/kafka --create-namespace -f {} {flags}\n", values.display()),
@@ -149,12 +155,14 @@ fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     kafka.context.report(&format!("the namespace is gone after {} s\n", begun.elapsed().as_secs()));
     reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     delete_volumes(kafka)?;
-    reader.follow(&format!("{BACKUP_GUIDE}#Restore"))?;
+    let (objects, values) = split_page(&format!("{BACKUP_GUIDE}#Restore"), "Restore the volumes")?;
+    reader.follow_text(&objects)?;
     // The signer then creates a new CA for itself, as it does if it is installed before the CAs are restored.
     reader.run("kubectl delete secret kraftlet-serving -n kraftlet-ca\n", "")?;
     kafka.cluster.install(kafka.context)?;
     kafka.context.eventually("webhook and signer work", || kafka.expect_plugin_succeeds(&["check"]))?;
-    install(kafka, reader, "")?;
+    create_growing_volumes(kafka, "20Gi")?;
+    reader.follow_text(&values)?;
     reader.follow(&format!("{BACKUP_GUIDE}#Check the restore"))?;
     expect_records(kafka, reader)?;
 
