@@ -226,7 +226,9 @@ impl ClusterSession {
     pub(crate) fn start_advice(&self) -> String {
         let command = format!("`kubectl kraftlet start {}{}`", self.cluster, self.flags);
         if self.sets.iter().any(|set| set.settings_revision().is_some()) {
-            return format!("to start it, set the chart's value stopped to false; if it is false, run {command}");
+            return format!(
+                "to start it, set the chart's value stopped to false; if it is already false, run {command}"
+            );
         }
         format!("to start it, run {command}")
     }

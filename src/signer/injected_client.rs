@@ -53,7 +53,8 @@ impl SettingsWitnesses {
 
     pub(crate) fn refusal(&self, settings: &SettingsReference) -> SignerRefusal {
         let message = format!(
-            "no pod of cluster {} uses ConfigMap {settings}; want the one in their annotation {CLUSTER_ANNOTATION}",
+            "no pod of cluster {} uses ConfigMap {settings}; if the cluster is stopped, wait for its start; otherwise want \
+             the ConfigMap in its pods' annotation {CLUSTER_ANNOTATION}",
             self.cluster
         );
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::ClientNotAllowed, message)
@@ -75,7 +76,8 @@ pub(crate) fn not_allowed(claim: &PodClaim, settings: &SettingsReference) -> Sig
     let PodClaim { namespace, service_account, .. } = claim;
     let message = format!(
         "ConfigMap {}/{} does not exist, or has no settings that allow this pod; want {{namespace: {namespace}, \
-         serviceAccount: {service_account}}} in their clients.allow",
+         serviceAccount: {service_account}}} in their clients.allow, and NAMESPACE/NAME in {CLIENT_ANNOTATION} for a \
+         cluster in another namespace",
         settings.namespace(namespace),
         settings.name()
     );

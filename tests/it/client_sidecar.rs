@@ -202,7 +202,8 @@ fn allowed_pod_gets_all_files_and_keeps_them_at_a_restart() {
 #[test]
 fn pod_waits_until_the_settings_allow_it() {
     let application = Application::before_first_node("", &[]);
-    let not_allowed = "want {namespace: shop, serviceAccount: web} in their clients.allow [ClientNotAllowed]";
+    let not_allowed = "want {namespace: shop, serviceAccount: web} in their clients.allow, and NAMESPACE/NAME in \
+                       kraftlet.dev/client for a cluster in another namespace [ClientNotAllowed]";
     for clients in [
         "",
         "clients: {allow: [{namespace: prod, serviceAccount: web}, {namespace: shop, serviceAccount: api}]}\n",

@@ -197,7 +197,7 @@ fn remove_deletes_nothing_of_another_cluster() {
     check(&proxied, "remove events.identity --confirm", 0, "Found nothing");
     assert_eq!(proxied.objects.objects_below("/api"), before);
 
-    check(&proxied, "remove events --confirm", 0, "Cluster events is removed");
+    check(&proxied, "remove events --confirm", 0, "Cluster events is removed, except for the claims that are kept");
     assert_eq!(names(&proxied, CLAIMS), ["data-events-db-0", "data-events-eu-0"]);
     assert_eq!(names(&proxied, SECRETS), ["events-node-tls"]);
     assert_eq!(names(&proxied, CAS), ["former-ca-1", "former-ca-2", "prod.events.eu", "test.events"]);

@@ -19,7 +19,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// certificates for it.
     ///
     /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or order a new one. For a removed cluster, [delete the trust
-    /// anchors](../install.md#remove-one-cluster).
+    /// anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster).
     CaLost,
 
     /// The signer has copied the Secret of a CA from the namespace of an earlier installation.

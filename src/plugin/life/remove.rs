@@ -68,7 +68,8 @@ pub(crate) fn remove(global: &ClusterArgs, args: &KubectlRemoveArgs) -> Result<C
             notes.push(format!("to continue: {command}"));
             cluster.wait_for_end_of_pods().await?;
             progress.retry_until("waiting for the deletion", async || delete_all(cluster, &ca).await).await?;
-            progress.print(&format!("Cluster {name} is removed."));
+            let exception = if found.doubtful_claims.is_empty() { "" } else { ", except for the claims that are kept" };
+            progress.print(&format!("Cluster {name} is removed{exception}."));
         } else {
             progress
                 .print(&format!("Nothing has been changed. To delete all this, which cannot be undone:\n  {command}"));

@@ -60,8 +60,13 @@ pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let acknowledged = kafka.end_load(true)?;
     kafka.context.report(&format!("{acknowledged} records, none lost\n"));
 
-    reader.follow("install.md#Uninstall")?;
+    uninstall(kafka, &reader)?;
     kafka.cluster.install(kafka.context)
+}
+
+fn uninstall(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("install.md#Uninstall")?;
+    reader.run("kubectl get secrets -n kraftlet-ca\n", &format!("{}.events", kafka.namespace))
 }
 
 pub(super) fn from_f922f7e(kafka: &mut KafkaPods<'_>) -> Result<()> {
@@ -128,7 +133,7 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
         expect_revoked(kafka, "the old agents after the rollback")?;
     }
 
-    reader.follow("install.md#Uninstall")?;
+    uninstall(kafka, &reader)?;
     kafka.cluster.install(kafka.context)?;
     expect_renewals(kafka, &ca, "the signer of a new installation and the old agents")?;
     kafka.stop_clients()
