@@ -20,6 +20,9 @@ fn removed_ca_does_not_return_for_the_same_name() {
     installed.into_iter().for_each(|(path, object)| bench.objects.put(path, object));
     // The signer learns of the deletion by its watch.
     let removed = first.anchors()[0].fingerprint();
-    wait_for("a new CA", || (bench.fetch().unwrap().anchors()[0].fingerprint() != removed).then_some(()));
+    wait_for("a new CA", || match bench.fetch() {
+        Err(refusal) if refusal.contains("RequestLimitExceeded") => None,
+        fetched => (fetched.unwrap().anchors()[0].fingerprint() != removed).then_some(()),
+    });
     assert!(!published(&bench).contains(&anchors));
 }
