@@ -4,12 +4,10 @@
 
 use std::net::IpAddr;
 
-use tokio::time::sleep;
-
-use crate::base::{HasReason, Reason};
-use crate::inject::{CompanionDeletion, InjectionRefusal, ScaleDown, SettingsResult};
+use crate::base::HasReason;
+use crate::inject::{CompanionDeletion, InjectionRefusal, ScaleDown};
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
-use crate::webhook::settings_reader::{CACHED_FOR, SettingsReader};
+use crate::webhook::settings_reader::SettingsReader;
 
 #[derive(Debug)]
 pub(crate) struct CompanionDeletions(RemovalChecks);
@@ -31,7 +29,7 @@ impl CompanionDeletions {
         namespace: &str,
         from: IpAddr,
     ) -> Result<(), InjectionRefusal> {
-        let cluster = if_present(current_settings(reader, namespace, &deletion.config_map, from).await)?;
+        let cluster = if_present(reader.wait_for_current_settings(namespace, &deletion.config_map, from).await)?;
         let Some(cluster) = cluster.filter(|cluster| !deletion.keeps_nodes(cluster)) else { return Ok(()) };
         let set = if_present(reader.stateful_set(namespace, &deletion.stateful_set, from).await)?;
         let Some(set) = set.flatten() else { return Ok(()) };
@@ -41,19 +39,6 @@ impl CompanionDeletions {
         drop(cluster);
         let checked = self.0.check(namespace, pods, REMOVAL_TIMEOUT).await;
         checked.map_err(|cause| removal.refusal_of(&deletion.object, &(cause + &advice)))
-    }
-}
-
-/// Settings that were read after the review began. The uninstallation of many brokers exceeds the limit of reads. Its
-/// reviews then wait until all that the cache has is new enough, and share one read.
-async fn current_settings(reader: &SettingsReader, namespace: &str, name: &str, from: IpAddr) -> SettingsResult {
-    reader.forget(namespace, name);
-    match reader.settings(namespace, name, from).await {
-        Err(refusal) if refusal.reason() == Reason::SettingsReadLimitExceeded => {
-            sleep(CACHED_FOR).await;
-            reader.settings(namespace, name, from).await
-        }
-        read => read,
     }
 }
 

@@ -33,7 +33,7 @@ use crate::webhook::review_paths::{
     BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
 };
 use crate::webhook::settings_changes::SettingsChange;
-use crate::webhook::settings_reader::{SettingsReader, caller_limit};
+use crate::webhook::settings_reader::{Freshness, SettingsReader, caller_limit};
 use crate::webhook::zones::{ZoneCopier, is_binding};
 use crate::webhook::{chart_settings, memory_estimate, refused_scale_down, state_keeper};
 use crate::{inject, pki};
@@ -136,8 +136,14 @@ impl Webhook {
         lock(&self.injection_config).clone()
     }
 
-    async fn injection_inputs(&self, namespace: &str, config_map: &str, from: IpAddr) -> InjectionInputs {
-        let cluster = self.reader.settings(namespace, config_map, from).await;
+    async fn injection_inputs(
+        &self,
+        namespace: &str,
+        config_map: &str,
+        freshness: Freshness,
+        from: IpAddr,
+    ) -> InjectionInputs {
+        let cluster = self.reader.settings(namespace, config_map, freshness, from).await;
         if cluster.as_deref().is_ok_and(inject::needs_signer) {
             self.ensure_signer_ca(namespace, from).await;
         }
@@ -261,11 +267,9 @@ impl Webhook {
     async fn review_managed(&self, request: &AdmissionRequest, config_map: &str, from: IpAddr) -> PlanResult {
         let namespace = &request.namespace;
         let is_pod = request.resource.resource == "pods";
-        if !is_pod {
-            // A deployment tool changes the settings milliseconds before their StatefulSet.
-            self.reader.forget(namespace, config_map);
-        }
-        let (settings, config) = self.injection_inputs(namespace, config_map, from).await;
+        // A deployment tool changes the settings milliseconds before their StatefulSet.
+        let freshness = if is_pod { Freshness::Recent } else { Freshness::current() };
+        let (settings, config) = self.injection_inputs(namespace, config_map, freshness, from).await;
         let plan = inject::plan_managed(request, settings.clone(), &config)?;
         if let Ok(cluster) = &settings
             && is_pod
@@ -295,7 +299,8 @@ impl Webhook {
 
     async fn review_disruption(&self, disruption: &Disruption, from: IpAddr) -> PlanResult {
         let namespace = &disruption.namespace;
-        let read_inputs = |name: String| async move { self.injection_inputs(namespace, &name, from).await };
+        let read_inputs =
+            |name: String| async move { self.injection_inputs(namespace, &name, Freshness::Recent, from).await };
         let outcome = self.disruption_checks.review(disruption, from, &self.metrics, read_inputs).await;
         match outcome.as_ref().map(|plan| plan.warnings.join("; ")) {
             Err(refusal) if self.count_refusal_log(from) => {
@@ -432,7 +437,10 @@ mod tests {
         ] {
             let (webhook, reads) = start_with_data(json!({key: text}));
             for number in 0..100 {
-                let _ = webhook.reader.settings("prod", &number.to_string(), IpAddr::V4(Ipv4Addr::LOCALHOST)).await;
+                let _ = webhook
+                    .reader
+                    .settings("prod", &number.to_string(), Freshness::Recent, IpAddr::V4(Ipv4Addr::LOCALHOST))
+                    .await;
             }
             let reads = reads.load(Ordering::Relaxed);
             assert!(want.contains(&reads), "{reads} reads with {} bytes in {key}", text.len());
@@ -498,7 +506,11 @@ mod tests {
     async fn missing_and_forbidden_settings_have_one_refusal() {
         for code in [403, 404] {
             let (webhook, _) = start_with_response(code, json!({"kind": "Status", "code": code}));
-            let refusal = webhook.reader.settings("prod", "events", IpAddr::V4(Ipv4Addr::LOCALHOST)).await.unwrap_err();
+            let refusal = webhook
+                .reader
+                .settings("prod", "events", Freshness::Recent, IpAddr::V4(Ipv4Addr::LOCALHOST))
+                .await
+                .unwrap_err();
             assert_eq!(refusal, inject::settings_missing("prod", "events"));
         }
     }

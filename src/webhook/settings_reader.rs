@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
@@ -36,11 +36,25 @@ struct WebhookCachedSettings {
     cluster: SettingsResult,
 }
 
+/// Which cached settings a review accepts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Freshness {
+    Recent,
+    /// The request to the API server must have begun after this time.
+    ReadAfter(Instant),
+}
+
 /// How many ConfigMaps are read at a time. Each takes milliseconds.
 const MAX_CONCURRENT_READS: usize = 4;
 
+/// A namespace that has reached its limit gets one more read in this time.
+const READ_INTERVAL_MS: u64 = 250;
+
+/// After this wait, a review gets a read, or another review has completed one: they cannot all be in progress.
+const WAIT_FOR_READ: Duration = Duration::from_millis(READ_INTERVAL_MS * MAX_CONCURRENT_READS as u64);
+
 /// How long settings are cached. The pods of a StatefulSet are created within this time.
-pub(crate) const CACHED_FOR: Duration = Duration::from_secs(1);
+const CACHED_FOR: Duration = Duration::from_secs(1);
 
 /// The memory of all cached settings.
 const MAX_CACHED_BYTES: usize = 2 * 1024 * 1024;
@@ -61,19 +75,28 @@ pub(crate) fn caller_limit(burst: u32, every_ms: u64) -> RateLimiter {
     RateLimiter::new(TokenBucketRate { burst, every: Duration::from_millis(every_ms) }, 4096)
 }
 
+impl Freshness {
+    /// The settings have every change that was stored until now.
+    pub(crate) fn current() -> Self {
+        Self::ReadAfter(Instant::now())
+    }
+
+    fn accepts(self, read_at: Instant) -> bool {
+        match self {
+            Self::Recent => read_at.elapsed() < CACHED_FOR,
+            Self::ReadAfter(time) => read_at > time,
+        }
+    }
+}
+
 impl SettingsReader {
     pub(crate) fn new(api: ApiClient) -> Self {
         Self {
             api,
             settings: Mutex::default(),
             settings_reads: Semaphore::new(MAX_CONCURRENT_READS),
-            read_limits: Mutex::new([caller_limit(512, 20), caller_limit(64, 250)]),
+            read_limits: Mutex::new([caller_limit(512, 20), caller_limit(64, READ_INTERVAL_MS)]),
         }
-    }
-
-    /// Makes the next review read these settings again.
-    pub(crate) fn forget(&self, namespace: &str, name: &str) {
-        lock(&self.settings).remove(&(namespace.to_owned(), name.to_owned()));
     }
 
     /// `None` if its replicas need no check. The settings are not from the cache, because the same commit has changed them.
@@ -84,8 +107,7 @@ impl SettingsReader {
         from: IpAddr,
     ) -> Result<Option<(ManagedStatefulSet, Arc<Cluster>)>, InjectionRefusal> {
         let Some(set) = self.stateful_set(namespace, name, from).await? else { return Ok(None) };
-        self.forget(namespace, &set.config_map);
-        let cluster = self.settings(namespace, &set.config_map, from).await?;
+        let cluster = self.settings(namespace, &set.config_map, Freshness::current(), from).await?;
         Ok(Some((set, cluster)))
     }
 
@@ -109,28 +131,40 @@ impl SettingsReader {
         set.await.map(|set| ManagedStatefulSet::of(&set)).map_err(unreadable)
     }
 
+    /// The uninstallation of many brokers exceeds the limit of reads. Its reviews then wait, and share the next read.
+    pub(crate) async fn wait_for_current_settings(&self, namespace: &str, name: &str, from: IpAddr) -> SettingsResult {
+        let freshness = Freshness::current();
+        match self.settings(namespace, name, freshness, from).await {
+            Err(refusal) if refusal.reason() == Reason::SettingsReadLimitExceeded => {
+                sleep(WAIT_FOR_READ).await;
+                self.settings(namespace, name, freshness, from).await
+            }
+            read => read,
+        }
+    }
+
     /// The settings of a ConfigMap, from the cache or from the API server.
-    pub(crate) async fn settings(&self, namespace: &str, name: &str, from: IpAddr) -> SettingsResult {
+    pub(crate) async fn settings(
+        &self,
+        namespace: &str,
+        name: &str,
+        freshness: Freshness,
+        from: IpAddr,
+    ) -> SettingsResult {
         let key = (namespace.to_owned(), name.to_owned());
-        if let Some(cached) = self.cached_settings(&key) {
+        if let Some(cached) = self.cached_settings(&key, freshness) {
             return cached;
         }
         // The semaphore is never closed. During the wait another review may have read the same settings.
         let _permit = self.settings_reads.acquire().await;
-        if let Some(cached) = self.cached_settings(&key) {
+        if let Some(cached) = self.cached_settings(&key, freshness) {
             return cached;
         }
         self.count_read(namespace, from)?;
         let at = Instant::now();
         // An error of the API server is not cached.
         let (cluster, bytes) = self.fetch_settings(namespace, name, from).await?;
-        let bytes = bytes.max(MIN_CACHED_BYTES);
-        let mut settings = lock(&self.settings);
-        settings.retain(|_, read| read.at.elapsed() < CACHED_FOR);
-        let used: usize = settings.values().map(|read| read.bytes).sum();
-        if used + bytes <= MAX_CACHED_BYTES {
-            settings.insert(key, WebhookCachedSettings { at, bytes, cluster: cluster.clone() });
-        }
+        self.cache(key, WebhookCachedSettings { at, bytes: bytes.max(MIN_CACHED_BYTES), cluster: cluster.clone() });
         cluster
     }
 
@@ -156,9 +190,22 @@ impl SettingsReader {
         let _ = (0..MAX_EXTRA_READS.min(bytes / BYTES_PER_READ)).try_for_each(|_| per_namespace.acquire(&key, now));
     }
 
-    fn cached_settings(&self, key: &(String, String)) -> Option<SettingsResult> {
+    fn cached_settings(&self, key: &(String, String), freshness: Freshness) -> Option<SettingsResult> {
         let cached = lock(&self.settings).get(key).cloned();
-        cached.filter(|read| read.at.elapsed() < CACHED_FOR).map(|read| read.cluster)
+        cached.filter(|read| freshness.accepts(read.at)).map(|read| read.cluster)
+    }
+
+    fn cache(&self, key: (String, String), read: WebhookCachedSettings) {
+        let mut settings = lock(&self.settings);
+        // Responses can overtake each other.
+        if settings.get(&key).is_some_and(|cached| cached.at > read.at) {
+            return;
+        }
+        settings.retain(|other, cached| *other != key && Freshness::Recent.accepts(cached.at));
+        let used: usize = settings.values().map(|cached| cached.bytes).sum();
+        if used + read.bytes <= MAX_CACHED_BYTES {
+            settings.insert(key, read);
+        }
     }
 
     /// The settings, and how much memory they take. Fails only if the API server does.
@@ -190,5 +237,77 @@ impl SettingsReader {
             return Ok((Err(inject::settings_missing(namespace, name)), bytes));
         }
         Ok((inject::parse_settings(&config_map), bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::net::Ipv4Addr;
+
+    use http_body_util::Full;
+    use hyper::body::Bytes;
+    use hyper::{Request, Response};
+    use serde_json::json;
+
+    use super::*;
+
+    const FROM: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+    /// Each read takes the next duration, and finds a cluster with the next name.
+    fn reader(responses: &'static [(u64, &str)]) -> SettingsReader {
+        let mut responses = responses.iter();
+        let service = tower::service_fn(move |_: Request<kube::client::Body>| {
+            let (milliseconds, name) = responses.next().unwrap();
+            let settings = json!({
+                "apiVersion": "kraftlet.dev/v1", "kind": "KafkaCluster", "name": name, "kafkaVersion": "4.4.0",
+                "pools": [{"statefulSet": "events", "roles": ["broker", "controller"], "replicas": 3}],
+                "certificates": {"node": {"source": {"signer": {}}}},
+            });
+            let object = json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": settings.to_string()}});
+            after(*milliseconds, async move {
+                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(object.to_string()))))
+            })
+        });
+        SettingsReader::new(ApiClient::from_client(kube::Client::new(service, "prod"), "prod"))
+    }
+
+    /// The time is that of the paused clock.
+    async fn after<T>(milliseconds: u64, step: impl Future<Output = T>) -> T {
+        sleep(Duration::from_millis(milliseconds)).await;
+        step.await
+    }
+
+    fn allow_reads(reader: &SettingsReader, count: u32) {
+        *lock(&reader.read_limits) = [caller_limit(count, 3_600_000), caller_limit(count, 3_600_000)];
+    }
+
+    async fn current_name(reader: &SettingsReader) -> Result<String, Reason> {
+        let read = reader.wait_for_current_settings("prod", "events", FROM).await;
+        read.map(|cluster| cluster.name.to_string()).map_err(|refusal| refusal.reason())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn read_is_shared_only_with_reviews_that_began_before_it() {
+        let reader = reader(&[(10, "shared")]);
+        allow_reads(&reader, 0);
+        let (earlier, (), reading, later) = tokio::join!(
+            current_name(&reader),
+            after(100, async { allow_reads(&reader, 1) }),
+            after(200, current_name(&reader)),
+            after(300, current_name(&reader)),
+        );
+        assert_eq!(reading.as_deref(), Ok("shared"));
+        assert_eq!(earlier, reading);
+        assert_eq!(later, Err(Reason::SettingsReadLimitExceeded));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_response_does_not_replace_newer_settings() {
+        let reader = reader(&[(500, "old"), (10, "new")]);
+        let names = tokio::join!(current_name(&reader), after(100, current_name(&reader)));
+        assert_eq!(names, (Ok("old".to_owned()), Ok("new".to_owned())));
+        let cached = reader.settings("prod", "events", Freshness::Recent, FROM).await.unwrap();
+        assert_eq!(cached.name.to_string(), "new");
     }
 }
