@@ -31,6 +31,8 @@ pub(crate) struct QuietPeriodArgs {
     pub quiet_period: Duration,
 }
 
+type SidecarResponse = Result<ClientSidecarStatus, String>;
+
 /// Each query is a connection through the API server and a kubelet.
 const MAX_CONCURRENT_QUERIES: usize = 16;
 
@@ -65,25 +67,24 @@ pub(crate) async fn order_refresh(session: &ClusterSession, pods: &[&str]) -> Ve
 }
 
 /// What the sidecar of one pod reports, or why that is unknown.
-pub(crate) async fn query_pod(
+pub(crate) fn query_pod(
     session: &ClusterSession,
     namespace: &str,
     pod: &Value,
-) -> Result<ClientSidecarStatus, String> {
-    let target = sidecar(session, namespace, object_name(pod));
-    status_of(pod, agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await)
+) -> impl Future<Output = SidecarResponse> + use<> {
+    let uid = pod.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default();
+    query_sidecar(sidecar(session, namespace, object_name(pod)), uid.to_owned())
 }
 
 /// Queries only as many of the oldest pods as one round has, so that the time does not grow with the applications.
 pub(crate) async fn query_oldest<'a>(
     session: &ClusterSession,
     mut pods: Vec<&'a ClusterPod>,
-) -> Vec<(&'a ClusterPod, Result<ClientSidecarStatus, AgentError>)> {
+) -> Vec<(&'a ClusterPod, SidecarResponse)> {
     pods.sort_by_key(|pod| pod.created_at());
     pods.truncate(MAX_CONCURRENT_QUERIES);
     let query = |pod: &&ClusterPod| {
-        let target = sidecar(session, &pod.metadata.namespace, pod.name());
-        async move { agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+        query_sidecar(sidecar(session, &pod.metadata.namespace, pod.name()), pod.metadata.uid.clone())
     };
     let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(query))).await;
     pods.into_iter().zip(responses).collect()
@@ -96,19 +97,13 @@ async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Ve
         let settings = annotation(pod, CLIENT_ANNOTATION).and_then(|text| text.parse::<SettingsReference>().ok());
         settings.is_none_or(|settings| settings.namespace(namespace) == own_namespace) && has_files(pod)
     });
-    let query = |pod: &Value| {
-        let target = sidecar(session, namespace, object_name(pod));
-        async move { agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
-    };
-    let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(query))).await;
+    let queries = Vec::from_iter(pods.iter().map(|pod| query_pod(session, namespace, pod)));
+    let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, queries).await;
     let cluster = format!("{own_namespace}.{}", session.cluster);
     let mut applications: Vec<ApplicationPod> = pods
         .iter()
         .zip(responses)
-        .map(|(pod, response)| ApplicationPod {
-            name: format!("{namespace}/{}", object_name(pod)),
-            status: status_of(pod, response),
-        })
+        .map(|(pod, status)| ApplicationPod { name: format!("{namespace}/{}", object_name(pod)), status })
         .collect();
     // The namespace may have several clusters.
     applications.retain(|pod| !pod.status.as_ref().is_ok_and(|status| status.cluster != cluster));
@@ -126,9 +121,11 @@ fn has_files(pod: &Value) -> bool {
     !has_ended && list(status, "initContainerStatuses").iter().any(has_written)
 }
 
-fn status_of(pod: &Value, response: Result<ClientSidecarStatus, AgentError>) -> Result<ClientSidecarStatus, String> {
+async fn query_sidecar(target: AgentTarget, pod_uid: String) -> SidecarResponse {
+    let response = agent_api::fetch_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await;
     let status = response.map_err(|error| error_chain(&error))?;
-    if pod.pointer("/metadata/uid").and_then(Value::as_str) != Some(status.pod_uid.as_str()) {
+    // Pods with `hostNetwork` share the port.
+    if status.pod_uid.as_str() != pod_uid {
         return Err(format!("the sidecar of another pod responds at port {CLIENT_SIDECAR_PORT}"));
     }
     Ok(status)

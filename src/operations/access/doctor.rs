@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 
 use crate::base::error_chain;
+use crate::base::reporting::pluralize;
 use crate::cluster::Cluster;
 use crate::diagnosis::DoctorReport;
 use crate::health::Snapshot;
@@ -85,18 +86,17 @@ pub(crate) async fn check_restore(session: &ClusterSession, report: &mut DoctorR
 
 async fn check_renewals(session: &ClusterSession, pods: Vec<&ClusterPod>, report: &mut DoctorReport) {
     let mut failures = Vec::new();
-    let mut unchecked = None;
+    let mut unknown = Vec::new();
     for (pod, response) in query_oldest(session, pods).await {
         match response {
-            // Pods with `hostNetwork` share the port.
-            Ok(status) if status.pod_uid.as_str() != pod.metadata.uid => {}
             Ok(status) => failures.extend(status.error.map(|error| (pod, error))),
-            Err(error) => unchecked = Some(format!("the renewals of pod {}: {}", pod.name(), error_chain(&error))),
+            Err(cause) => unknown.push((pod.name(), cause)),
         }
     }
     report.all.extend(client_checks::failing_renewals(&failures));
-    if let Some(text) = unchecked {
-        report.add_unchecked(text);
+    if let Some((pod, cause)) = unknown.first() {
+        let count = pluralize(unknown.len(), "application pod");
+        report.add_unchecked(format_args!("the renewals of {count}; {pod}: {cause}"));
     }
 }
 
