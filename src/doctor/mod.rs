@@ -24,6 +24,7 @@ pub use checks::comparison::{
     NodeDetails, add_differences, compare_clocks, compare_links, compare_vitals, lacks_cause,
 };
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
+pub use checks::events::quote_pod_warnings;
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
     check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,

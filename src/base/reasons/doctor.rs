@@ -205,7 +205,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// `ssl.principal.mapping.rules`.
     NodePrincipalDenied,
 
-    /// A pod is not ready.
+    /// A pod is not ready. If its machine starts no container, `doctor` quotes its newest warning, such as `FailedMount`.
     ///
     /// Read the failed checks in the finding, then run `kubectl describe pod`.
     PodNotReady,

@@ -16,6 +16,7 @@ pub(super) mod changed_node;
 pub(super) mod restart_advice;
 pub(super) mod formation;
 pub(super) mod containers;
+pub(super) mod events;
 pub(super) mod pods;
 pub(super) mod stateful_sets;
 pub(super) mod machines;

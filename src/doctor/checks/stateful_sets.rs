@@ -7,7 +7,8 @@ use serde_json::Value;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::changed_node::DownNode;
-use crate::kubernetes::{ApiError, text};
+use crate::doctor::checks::events::quote_newest;
+use crate::kubernetes::ApiError;
 use crate::workloads::ClusterPod;
 
 /// A broker that was fenced, or whose container has restarted, is usually ready again within this time.
@@ -25,12 +26,9 @@ pub fn cluster_stopped(advice: &str) -> DoctorFinding {
 
 /// `message` has the numbers of pods and replicas. `failed_creations` are the StatefulSet's Events `FailedCreate`.
 pub fn pods_missing(message: &str, failed_creations: &[Value]) -> DoctorFinding {
-    let time = |event| text(event, "lastTimestamp").unwrap_or_default();
-    let newest = failed_creations.iter().max_by_key(|event| time(event));
-    let quote = newest.and_then(|event| Some(format!("FailedCreate at {}: {}", time(event), text(event, "message")?)));
     let stateful_set = CheckedObject::new(DoctorArea::Kafka, "StatefulSet");
     let found = stateful_set.critical(Reason::PodsMissing, "it has fewer pods than replicas").with_evidence(message);
-    found.with_evidence_lines(quote).with_next(NextCommand::Events)
+    found.with_evidence_lines(quote_newest(failed_creations)).with_next(NextCommand::Events)
 }
 
 /// The finding about a pod of the cluster's StatefulSet that lacks kraftlet's label and containers.

@@ -13,7 +13,7 @@ use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name}
 use crate::operations::{access, outage, recovery, replacement};
 use crate::plugin::doctor::logs::{LoggedFault, MAX_CONCURRENT_READS};
 use crate::plugin::doctor::machines::Machines;
-use crate::plugin::doctor::{agents, dependencies, logs, next_stop, stateful_sets};
+use crate::plugin::doctor::{agents, dependencies, events, logs, next_stop, stateful_sets};
 use crate::session::ClusterSession;
 use crate::workloads::ClusterPod;
 use crate::{doctor, program, session};
@@ -43,6 +43,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     report.add_checks(2 * responses.len(), differences);
     let mut down = check_containers(&faults, &snapshots, &mut report);
     report.add_checks(2 * session.pods.len(), doctor::check_pods(&session.pods, &snapshots, now));
+    events::explain_waiting_pods(session, &mut report).await;
     report.add_check(doctor::different_reports(&snapshots));
     report.add_checks(5, doctor::check_single_failures(&place_nodes(&session.pods, &snapshots, &machines)));
     report.add_checks(2 * responses.len(), doctor::check_agents(&responses, &report.all, now));

@@ -6,6 +6,7 @@
 //! This file does I/O.
 
 mod logs;
+mod events;
 mod machines;
 mod dependencies;
 mod stateful_sets;

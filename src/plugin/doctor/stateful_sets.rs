@@ -3,12 +3,12 @@
 //! This file does I/O.
 
 use kube::core::params::ListParams;
-use serde_json::Value;
 
 use crate::base::error_chain;
 use crate::diagnosis::DoctorReport;
 use crate::doctor;
 use crate::kubernetes::{ApiResource, ApiResult};
+use crate::plugin::doctor::events::list_events;
 use crate::session::{ClusterSession, PodOwner};
 use crate::workloads::ClusterPod;
 
@@ -39,7 +39,8 @@ async fn check_missing_pods(session: &ClusterSession, owner: &PodOwner, report: 
     let unlabelled = own.iter().filter(|pod| pod.metadata.labels.cluster.is_none());
     report.add_check(unlabelled.map(doctor::pod_not_injected));
     let Some(message) = owner.missing_pods(&own) else { return };
-    let events = list_failed_creations(session, owner).await.unwrap_or_else(|error| {
+    let selector = format!("reason=FailedCreate,involvedObject.uid={}", owner.reference.uid);
+    let events = list_events(session, &selector).await.unwrap_or_else(|error| {
         report.add_unchecked(format_args!("why pods are missing: {}", error_chain(&error)));
         Vec::new()
     });
@@ -56,13 +57,4 @@ async fn list_own_pods(session: &ClusterSession, owner: &PodOwner) -> ApiResult<
     };
     session.api.for_each(&path, ListParams::default(), &mut keep).await?;
     Ok(own)
-}
-
-async fn list_failed_creations(session: &ClusterSession, owner: &PodOwner) -> ApiResult<Vec<Value>> {
-    let path = ApiResource::CORE_EVENTS.in_namespace(session.api.namespace())?;
-    let selection =
-        ListParams::default().fields(&format!("reason=FailedCreate,involvedObject.uid={}", owner.reference.uid));
-    let mut events = Vec::new();
-    session.api.for_each(&path, selection, &mut |event| events.push(event)).await?;
-    Ok(events)
 }

@@ -130,6 +130,24 @@ fn missing_pod_has_the_event_of_its_rejection() {
 }
 
 #[test]
+fn pod_that_waits_for_a_volume_has_its_newest_warning() {
+    let proxied = cluster_with_unready_pod();
+    proxied.agents.lock().unwrap().remove("events-1");
+    edit_pod(&proxied, "events-1", |pod| {
+        pod["metadata"]["uid"] = json!("present");
+        pod["status"] = json!({"phase": "Pending"});
+    });
+    for (uid, minutes, message) in [("present", 9, "timeout"), ("present", 5, "no such disk"), ("former", 1, "busy")] {
+        let event = json!({
+            "involvedObject": {"kind": "Pod", "uid": uid}, "type": "Warning", "reason": "FailedMount",
+            "lastTimestamp": minutes_ago(minutes), "message": message,
+        });
+        proxied.objects.put(&format!("/api/v1/namespaces/prod/events/{minutes}"), event);
+    }
+    check_first(&proxied, 1, "PodNotReady", ": no such disk", "kubectl describe pod events-1 --namespace prod");
+}
+
+#[test]
 fn pod_without_kraftlet_is_not_called_missing() {
     let proxied = cluster();
     edit_pod(&proxied, "events-1", |pod| pod["metadata"]["labels"] = json!({}));

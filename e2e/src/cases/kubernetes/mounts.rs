@@ -1,4 +1,4 @@
-//! What the container runtime does with nested mounts, and with a disk above a `VOLUME` of the image. No Kafka runs.
+//! Nested mounts, a disk above a `VOLUME` of the image, and a volume that cannot be mounted. No Kafka runs.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -25,6 +25,18 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.context.eventually("with a read-only outer mount, the runtime cannot start the sidecar", || {
         let status = kafka.field("pod", "read-only-0", "{.status.initContainerStatuses}")?;
         wait::holds(status.contains("read-only file system"), || status.clone())
+    })?;
+    explain_missing_volume(kafka)
+}
+
+fn explain_missing_volume(kafka: &KafkaPods<'_>) -> Result<()> {
+    let mut pod = attached_pod("waiting-0");
+    pod["metadata"]["annotations"]["kraftlet.dev/cluster"] = json!("waiting");
+    pod["spec"]["volumes"][1] = json!({"name": "stores", "secret": {"secretName": "gone"}});
+    kafka.apply(&pod.to_string())?;
+    kafka.context.eventually("doctor quotes why the kubelet cannot mount a volume", || {
+        let printed = kafka.run_plugin(&["doctor", "--cluster", "waiting"])?.output();
+        wait::holds(printed.contains("FailedMount") && printed.contains("\"gone\""), || printed)
     })
 }
 
