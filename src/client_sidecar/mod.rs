@@ -8,6 +8,7 @@
 
 mod files;
 mod renewal;
+mod failures;
 mod application_folder;
 mod server;
 
@@ -21,9 +22,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::base::reporting::{BoundedText, pluralize};
-use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
+use crate::base::{HasReason, Reason, ReportedError, lock};
 use crate::certificates::SignerClient;
 use crate::client_sidecar::application_folder::{ClientFolder, InstalledClient};
+use crate::client_sidecar::failures::RenewalFailures;
 use crate::client_sidecar::renewal::ClientSchedule;
 use crate::client_sidecar::server::ClientSidecarState;
 use crate::clients::PresentedCertificate;
@@ -104,39 +106,22 @@ fn interrupted() -> CommandError {
 
 /// Returns only if `once` is set, after the first success.
 async fn renew(state: &ClientSidecarState, signer: &SignerClient, schedule: ClientSchedule, once: bool) {
-    let mut failures: u32 = 0;
-    let mut logged = None;
+    let mut failures = RenewalFailures::default();
     loop {
         match refresh(state, signer, schedule).await {
             Ok(()) if once => return,
-            Ok(()) => {
-                failures = 0;
-                logged = None;
-                *lock(&state.error) = None;
-            }
+            Ok(()) => failures = RenewalFailures::default(),
             Err(error) => {
-                failures = failures.saturating_add(1);
-                let text = describe_failure(&error);
-                *lock(&state.error) = Some(text.clone());
-                // The first request of most pods comes before the API server has their address.
-                let is_usual = failures == 1 && error.is_retryable();
-                if !is_usual && logged.replace(text.clone()).as_ref() != Some(&text) {
+                if let Some(text) = failures.add(&error) {
                     tracing::warn!(reason = error.reason().name(), "the files are not up to date: {text}");
                 }
             }
         }
+        lock(&state.error).clone_from(&failures.cause);
         let leaf = lock(&state.installed).as_ref().map(|installed| installed.bundle.leaf().validity());
-        let delay = schedule.delay(leaf, failures, SystemTime::now());
+        let delay = schedule.delay(leaf, failures.count, SystemTime::now());
         tokio::join!(sleep(ORDER_INTERVAL), wait(&state.refresh_ordered, delay));
     }
-}
-
-fn describe_failure(error: &ReportedError) -> BoundedText {
-    let mut text = error_chain(error);
-    if error.reason() == Reason::SignerNotTrusted {
-        text += "; if kraftlet was installed again after this pod was created, delete the pod";
-    }
-    BoundedText::new(text)
 }
 
 async fn refresh(

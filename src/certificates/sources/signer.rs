@@ -240,6 +240,11 @@ impl SignerClient {
         Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()))
     }
 
+    /// Whether the signer has refused a request because there were too many.
+    pub(crate) fn is_rate_limit(error: &SourceError) -> bool {
+        error_chain(error).ends_with(&format!("[{}]", Reason::RequestLimitExceeded))
+    }
+
     /// The server is not the signer, or its CA is not trusted.
     fn no_tls(&self, error: &dyn Error) -> SourceError {
         let message = format!("no TLS connection to the signer at {}", self.address);
