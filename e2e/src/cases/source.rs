@@ -24,9 +24,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };
     let mut cases = vec![
-        cargo_case("source/tests", |context| context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"])))
-            .needs([Prerequisite::Java])
-            .needs_programs(&[apt::STRACE]),
+        cargo_case("source/tests", cargo_tests).needs([Prerequisite::Java]).needs_programs(&[apt::STRACE]),
         cargo_case("source/lints", |context| {
             context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
             // With `--examples`, the dependencies have the same features as for clippy.
@@ -49,6 +47,16 @@ pub(crate) fn cases() -> Vec<TestCase> {
         cases.push(case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD));
     }
     cases
+}
+
+/// The end of cargo's output is about the last program, so the error also quotes the panics of the earlier ones.
+fn cargo_tests(context: &CaseContext<'_>) -> Result<()> {
+    context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"])).with_context(|| {
+        let log = fs::read_to_string(&context.log_path).unwrap_or_default();
+        let with_next_line = log.lines().zip(log.lines().skip(1));
+        let panics = with_next_line.filter(|(line, _)| line.contains(" panicked at "));
+        String::from_iter(panics.take(20).map(|(place, message)| format!("{place} {message:.300}\n")))
+    })
 }
 
 /// Runs the engine's tests on a JDK, and builds the jar with it.

@@ -20,7 +20,7 @@ pub struct CaseContext<'a> {
     /// Removed after the case.
     pub folder: PathBuf,
     log: Mutex<File>,
-    log_path: PathBuf,
+    pub log_path: PathBuf,
     report: Mutex<String>,
     print_log: bool,
     started_at: Instant,
