@@ -73,7 +73,8 @@ fn stopped_cluster_differs_from_one_that_lacks_its_pods() {
     check(&proxied, "restart", 64, "ClusterStopped");
 
     check(&proxied, "start events --timeout 1s", 1, "0 of 5 are ready");
-    proxied.objects.put("/api/v1/namespaces/prod/events/one", json!({"message": "minimum cpu usage is 50m"}));
+    let event = json!({"reason": "FailedCreate", "message": "minimum cpu usage is 50m"});
+    proxied.objects.put("/api/v1/namespaces/prod/events/one", event);
     check(&proxied, "status", 1, "StatefulSet events has 0 pods; want 5");
     check(&proxied, "status -A", 1, "PodsMissing");
     check(&proxied, "doctor", 1, "minimum cpu usage is 50m");
