@@ -113,8 +113,16 @@ async fn metrics_count_reviews_by_known_labels() {
     assert!(text.contains("kraftlet_webhook_review_duration_seconds_count 4\n"), "{text}");
 }
 
-#[tokio::test]
+/// The clock is paused, so that no cached read expires on a busy machine.
+#[tokio::test(start_paused = true)]
 async fn settings_reads_are_shared_and_limited_to_four() {
+    assert_eq!(count_reads("pods").await, (4, 10));
+    // The first four reads began before the other reviews of their settings, and a StatefulSet needs a later one.
+    assert_eq!(count_reads("statefulsets").await, (4, 14));
+}
+
+/// The reads at a time and in all, for 30 reviews that name 10 ConfigMaps.
+async fn count_reads(resource: &str) -> (usize, usize) {
     let counts = Arc::new((AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0)));
     let (open, opened) = watch::channel(false);
     let counted = Arc::clone(&counts);
@@ -136,8 +144,10 @@ async fn settings_reads_are_shared_and_limited_to_four() {
     let mut answers = tokio::task::JoinSet::new();
     for index in 0..30 {
         let annotations = json!({"kraftlet.dev/inject": "true", "kraftlet.dev/cluster": format!("c{}", index % 10)});
-        let object = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
-        let request = json!({"uid": "u", "resource": {"resource": "statefulsets"}, "namespace": "n", "object": object});
+        let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "events", "controller": true});
+        let pod = json!({"metadata": {"name": "events-0", "annotations": annotations, "ownerReferences": [owner]}});
+        let object = if resource == "pods" { pod } else { json!({"spec": {"template": pod}}) };
+        let request = json!({"uid": "u", "resource": {"resource": resource}, "namespace": "n", "object": object});
         let review = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string();
         let request = Request::post(REVIEW_PATH).body(Bytes::from(review)).unwrap();
         answers.spawn(Arc::clone(&webhook).handle(request));
@@ -146,14 +156,14 @@ async fn settings_reads_are_shared_and_limited_to_four() {
     while counts.0.load(Ordering::Relaxed) < 4 {
         tokio::task::yield_now().await;
     }
+    tokio::time::advance(Duration::from_millis(1)).await;
     open.send(true).unwrap();
     while let Some(answer) = answers.join_next().await {
         let body = answer.unwrap().into_body().collect().await.unwrap().to_bytes();
         let body = std::str::from_utf8(&body).unwrap();
         assert!(body.contains("there is no ConfigMap c"), "{body}");
     }
-    let (most, all) = (counts.1.load(Ordering::Relaxed), counts.2.load(Ordering::Relaxed));
-    assert_eq!((most, all), (4, 10), "reads at a time, and in all");
+    (counts.1.load(Ordering::Relaxed), counts.2.load(Ordering::Relaxed))
 }
 
 #[tokio::test]
