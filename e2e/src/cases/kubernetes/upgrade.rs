@@ -9,7 +9,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
@@ -57,11 +57,54 @@ pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
     restart_with_new_agents(kafka)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    return_to_old_charts(kafka, &reader)?;
+    expect_renewals(kafka, &ca, "the old signer and the old agents")?;
     let acknowledged = kafka.end_load(true)?;
     kafka.context.report(&format!("{acknowledged} records, none lost\n"));
 
     uninstall(kafka, &reader)?;
     kafka.cluster.install(kafka.context)
+}
+
+/// Uses a right and a value that 0.3.0 does not know, and then follows the way back.
+fn return_to_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let load = json!({"namespace": kafka.namespace, "serviceAccount": APPLICATION});
+    let shop = json!({"namespace": kafka.namespace, "serviceAccount": "shop", "produce": ["orders"]});
+    let allow = |entries: Value| {
+        let values = format!("--set stopped=false --set-json 'settings.clients.allow={entries}'");
+        reader.run(&format!("helm upgrade events manifests/kafka --reuse-values {values}\n"), "")
+    };
+    let expect_rights = |claim: &str, are_granted: bool| {
+        kafka.context.eventually(claim, || {
+            let acls = kafka.run_tool("events-0", "acls", "--list")?;
+            wait::holds(acls.contains(".shop") == are_granted, || acls)
+        })
+    };
+    allow(json!([load, shop]))?;
+    expect_rights("the new agents grant the right", true)?;
+    allow(json!([load]))?;
+    expect_rights("the new agents withdraw the right", false)?;
+
+    let steps = rollback_section("Back to 0.3.0")?;
+    let (save, apply) = steps.split_once("Delete from that file").context("the guide does not edit the values")?;
+    reader.follow_text(save)?;
+    reader.run("! helm upgrade events old/manifests/kafka -f events-values.yaml\n", "stopped")?;
+    reader.run("sed -i /^stopped:/d events-values.yaml\n", "")?;
+    reader.follow_text(apply)?;
+    // The case has upgraded twice.
+    reader.follow_text(&start_of_earlier_release()?.replace("helm rollback kraftlet", "helm rollback kraftlet 1"))
+}
+
+fn rollback_section(heading: &str) -> Result<String> {
+    let rollback = read_page(&format!("{GUIDE}#Roll back"))?;
+    let section = rollback.split("\n### ").find(|section| section.lines().next() == Some(heading));
+    section.map(str::to_owned).with_context(|| format!("{GUIDE} has no section {heading:?}"))
+}
+
+/// The guide shows the image of one earlier release. The reader's plugin stays the new one.
+fn start_of_earlier_release() -> Result<String> {
+    let steps = rollback_section("Start the earlier release")?;
+    Ok(Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(&steps, OLD_IMAGE).into_owned())
 }
 
 fn uninstall(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
@@ -111,7 +154,7 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     kafka.start_clients_of_signer()?;
     let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
 
-    let (upgrade, rollback) = split_page(GUIDE, "## Roll back")?;
+    let (upgrade, _) = split_page(GUIDE, "## Roll back")?;
     let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
     ensure!(!agents.is_empty(), "{GUIDE} has no third step");
     reader.follow_text(servers)?;
@@ -122,12 +165,10 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     }
     reader.follow_text(agents)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
-    let (preparation, rollback) = rollback.split_once("### Back to 0.1.0").context("the guide has no way back")?;
     if has_state {
-        prepare_rollback(kafka, &reader, preparation)?;
+        prepare_rollback(kafka, &reader)?;
     }
-    // The guide shows the image of one earlier release. The reader's plugin stays the new one.
-    reader.follow_text(&Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(rollback, OLD_IMAGE))?;
+    reader.follow_text(&start_of_earlier_release()?)?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
     if has_state {
         expect_revoked(kafka, "the old agents after the rollback")?;
@@ -167,7 +208,7 @@ fn revoke_beside_old_agents(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// A tool replaces the settings, so that only the state has the list and the record. A node that took part in the recovery
 /// does not start without that record.
-fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, steps: &str) -> Result<()> {
+fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let read_copy = || kafka.field("configmap", "events", r"{.data.recovery\.json}");
     let record = read_copy()?;
     kafka.context.verify_observed(
@@ -179,7 +220,7 @@ fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, steps: &str)
     kafka.kubectl(&["patch", "configmap", "events", "-p", patch])?;
     kafka.expect_plugin_succeeds(&["restart", "events-1"])?;
     expect_revoked(kafka, "the new agents")?;
-    reader.follow_text(steps)?;
+    reader.follow_text(&rollback_section("Back to 0.2.0")?)?;
     let copy = read_copy()?;
     let is_same = serde_json::from_str::<Value>(&copy)? == serde_json::from_str::<Value>(&record)?;
     kafka.context.verify_observed("the settings have the same record again", is_same, copy)
