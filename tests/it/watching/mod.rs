@@ -4,6 +4,7 @@ mod model;
 mod peers;
 
 use std::net::TcpListener;
+use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::base::error_chain;
@@ -64,10 +65,21 @@ impl ModelAgent {
     }
 }
 
+/// On a busy machine, the model can need longer for a large response than the agent waits for Kafka.
+fn run_with_stopped_clock<T>(test: impl Future<Output = T>) -> T {
+    run(async {
+        tokio::time::pause();
+        // A paused clock does not jump to the next deadline while a blocking task runs. Its end fails a test that hangs.
+        let (_running, ended) = mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || ended.recv_timeout(30 * LONG_TIMEOUT));
+        test.await
+    })
+}
+
 /// `bench/watching` prints the output of this test.
 #[test]
 fn watching_200_000_partitions_needs_under_20_kb_a_second() {
-    run(async {
+    run_with_stopped_clock(async {
         let mut agent = ModelAgent::new(100, 20_000);
         let print = |step: &str, traffic: ModelTraffic| {
             println!("model: {step}: {} requests, {} kB", traffic.requests, traffic.bytes.div_ceil(1000));
@@ -122,7 +134,7 @@ fn watching_200_000_partitions_needs_under_20_kb_a_second() {
 #[test]
 fn each_change_is_in_the_next_read() {
     for denies_fetch in [false, true] {
-        run(async {
+        run_with_stopped_clock(async {
             let mut agent = ModelAgent::new(30, 30);
             agent.cluster.state().denies_fetch = denies_fetch;
             // Without the metadata log, a configuration is read again at once only for a stop.
@@ -152,7 +164,7 @@ fn each_change_is_in_the_next_read() {
 
 #[test]
 fn hidden_topic_is_an_error_until_it_is_visible() {
-    run(async {
+    run_with_stopped_clock(async {
         let mut agent = ModelAgent::new(30, 30);
         agent.cluster.state().hidden.insert(30);
         let error = agent.try_read().await.unwrap_err();
@@ -172,7 +184,7 @@ fn read_of_all_topics_fails_if_one_is_hidden() {
         let cluster = ModelCluster::new(30, 30);
         cluster.state().hidden.insert(hidden);
         cluster.state().lacks_pages = lacks_pages;
-        let result = run(async {
+        let result = run_with_stopped_clock(async {
             let mut connection = KafkaConnection::open(&cluster.listen(0), Instant::now() + LONG_TIMEOUT).await?;
             connection.read_all_topics(|_| {}).await
         });
@@ -184,7 +196,7 @@ fn read_of_all_topics_fails_if_one_is_hidden() {
 #[test]
 fn removal_finds_the_replicas_of_an_offline_directory() {
     for lacks_pages in [false, true] {
-        run(async {
+        run_with_stopped_clock(async {
             let mut agent = ModelAgent::new(300, 3000);
             agent.cluster.state().has_offline_log_dir = true;
             agent.cluster.state().lacks_pages = lacks_pages;
@@ -199,7 +211,7 @@ fn removal_finds_the_replicas_of_an_offline_directory() {
 
 #[test]
 fn empty_broker_reads_all_topics_only_once() {
-    run(async {
+    run_with_stopped_clock(async {
         let mut agent = ModelAgent::new(300, 30);
         agent.query.is_removable = true;
         for _ in 0..3 {
