@@ -1,5 +1,5 @@
 # Compiles kraftlet's image from the source, on any machine with Docker or Podman:
-#   docker build -t docker.io/library/kraftlet:0.4.0 .
+#   docker build -t docker.io/library/kraftlet:0.5.0 .
 # With --platform linux/amd64,linux/arm64, it compiles for both, and needs no emulation.
 # The last stage equals images/Dockerfile, which packs a binary that is built already.
 ARG RUST_IMAGE=docker.io/library/rust:1.95.0-bookworm
@@ -26,7 +26,7 @@ RUN set -e; \
     cp "$(images/binary.sh)" images/ssl-engine/ssl-engine.jar /built
 
 FROM scratch
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 COPY --from=build /built/kraftlet /kraftlet
 # The binary has the jar too. This copy is for manifests and image builds that name its path.
 COPY --from=build /built/ssl-engine.jar /usr/share/kraftlet/ssl-engine.jar

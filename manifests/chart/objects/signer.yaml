@@ -30,7 +30,7 @@ spec:
           matchLabels: {kraftlet.dev/component: signer}
       containers:
       - name: signer
-        image: kraftlet:0.4.0
+        image: kraftlet:0.5.0
         args: [signer, --ca-namespace=kraftlet-ca]
         env:
         - name: POD_NAME

@@ -28,12 +28,12 @@ spec:
           matchLabels: {kraftlet.dev/component: webhook}
       containers:
       - name: webhook
-        image: kraftlet:0.4.0
+        image: kraftlet:0.5.0
         args: [webhook]
         env:
         # The image that is injected into pods: the same as the image of this container.
         - name: KRAFTLET_IMAGE
-          value: kraftlet:0.4.0
+          value: kraftlet:0.5.0
         ports:
         - {name: https, containerPort: 9443}
         readinessProbe:
