@@ -16,11 +16,11 @@ use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
-use crate::inject::scale::{ScaleDown, check_ordinals, node_count, ordinals_warning};
+use crate::inject::scale::{ScaleDown, check_ordinals, claim_retention, node_count, ordinals_warning};
 use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
-use crate::workloads::KafkaContainerMatch;
+use crate::workloads::{ClaimRetention, KafkaContainerMatch};
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.
 pub fn requested_injection(request: &AdmissionRequest) -> Result<InjectionRequest, InjectionRefusal> {
@@ -73,7 +73,9 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
         }
         cluster => cluster?,
     };
-    ScaleDown::of(request).map_or(Ok(()), |change| change.check_settings(&cluster, namespace))?;
+    if let Some(change) = ScaleDown::of(request) {
+        change.check_settings(&cluster, namespace, claim_retention(object))?;
+    }
     plan::pool(object_name(object), &cluster).map_or(Ok(()), |pool| check_ordinals(request, pool))?;
     if let Some(old) = request.old_object.pointer("/spec/template") {
         variables::check_update(old, pod(request), &cluster)?;
@@ -160,7 +162,7 @@ pub fn plan_template(
         plan.warnings.push(differs);
     }
     plan.warnings.extend(controller_warning(name, spec).filter(|_| pool.roles.is_controller()));
-    if spec.pointer("/persistentVolumeClaimRetentionPolicy/whenScaled").is_some_and(|policy| policy == "Delete") {
+    if claim_retention(set) == ClaimRetention::Delete {
         plan.warnings.push(format!(
             "StatefulSet {name} deletes the disks of its pods when it is scaled down (whenScaled: Delete), also if \
              they have the only replica of a partition"

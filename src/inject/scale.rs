@@ -4,7 +4,7 @@
 //! that stops before the end takes its replicas and its vote with it.
 //!
 //! A stopped StatefulSet counts with the replicas that it starts with. So a stop removes no node, and a start with fewer
-//! replicas does.
+//! replicas does. A StatefulSet that deletes the claims of its stopped pods cannot stop a node without removing it.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,7 +18,7 @@ use crate::kafka::NodeId;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, STOPPED_REPLICAS_ANNOTATION, annotation, annotation_lists, is_dns_name, lists, object_name,
 };
-use crate::workloads::StatefulSet;
+use crate::workloads::{ClaimRetention, StatefulSet};
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas, or the deletion of a StatefulSet.
 #[derive(Debug)]
@@ -60,24 +60,27 @@ pub enum AbsentAgent {
 pub struct ManagedStatefulSet {
     /// The ConfigMap with the settings.
     pub config_map: String,
+    pub retention: ClaimRetention,
     service: String,
     first_ordinal: u32,
     replicas: u32,
     accepts_undrained: bool,
 }
 
-/// With this reason accepted, the nodes are stopped only for a while. So nothing is checked.
+/// With this reason accepted, the nodes are stopped only for a while. So nothing is checked, if they keep their disks.
 const BELOW_SETTINGS: Reason = Reason::ReplicasBelowSettings;
 
 impl ManagedStatefulSet {
     /// `None` if its replicas need no check.
     pub fn of(set: &StatefulSet) -> Option<Self> {
         let accepted = &set.metadata.annotations.accept;
-        if lists(accepted, BELOW_SETTINGS.name()) {
+        let retention = set.claim_retention();
+        if lists(accepted, BELOW_SETTINGS.name()) && retention == ClaimRetention::Retain {
             return None;
         }
         Some(Self {
             config_map: set.config_map().filter(|name| is_dns_name(name))?.to_owned(),
+            retention,
             service: Some(set.spec.service_name.clone()).filter(|name| is_dns_name(name)).unwrap_or_default(),
             first_ordinal: set.first_ordinal(),
             replicas: set.spec.replicas,
@@ -94,7 +97,8 @@ impl ScaleDown {
         let is_deletion = request.operation == "DELETE";
         let name = object_name(if is_deletion { &request.old_object } else { &request.object });
         let is_scaled_down = request.resource.resource == "statefulsets" && after < before && is_dns_name(name);
-        (is_scaled_down && !accepts(BELOW_SETTINGS)).then(|| Self {
+        let is_temporary = accepts(BELOW_SETTINGS) && claim_retention(&request.object) == ClaimRetention::Retain;
+        (is_scaled_down && !is_temporary).then(|| Self {
             stateful_set: name.to_owned(),
             before,
             after,
@@ -128,23 +132,33 @@ impl ScaleDown {
     }
 
     /// Refuses fewer replicas than the pool has.
-    pub fn check_settings(&self, cluster: &Cluster, namespace: &str) -> Result<(), InjectionRefusal> {
+    pub fn check_settings(
+        &self,
+        cluster: &Cluster,
+        namespace: &str,
+        retention: ClaimRetention,
+    ) -> Result<(), InjectionRefusal> {
         let Self { stateful_set: name, after, .. } = self;
         let pool = cluster.pools.iter().find(|pool| pool.stateful_set == *name);
         let wanted = pool.map_or(0, |pool| pool.ordinals().len());
         if *after as usize >= wanted {
             return Ok(());
         }
-        let advice = if *after == 0 {
-            format!("To stop the whole cluster: `kubectl kraftlet stop {} -n {namespace} --confirm`", cluster.name)
-        } else {
-            format!("To remove nodes: kubectl kraftlet scale {name} --replicas {after} (docs/scaling.md)")
+
+        let removal = format!("To remove nodes: kubectl kraftlet scale {name} --replicas {after} (docs/scaling.md)");
+        let stop =
+            format!("To stop the whole cluster: `kubectl kraftlet stop {} -n {namespace} --confirm`", cluster.name);
+        let pause = format!("To stop only these nodes for a while: {}", self.accept_command(BELOW_SETTINGS));
+        let lost_disks = ClaimRetention::refusal_of_stop(name, &format!(" -n {namespace}"));
+        let advice = match (retention, after) {
+            (ClaimRetention::Retain, 0) => format!("{stop}. {pause}"),
+            (ClaimRetention::Retain, _) => format!("{removal}. {pause}"),
+            (ClaimRetention::Delete, 0) => lost_disks,
+            (ClaimRetention::Delete, _) => format!("{removal}. {lost_disks}"),
         };
-        let message = format!(
-            "StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. {advice}. To stop \
-             only these nodes for a while: {}",
-            self.accept_command(BELOW_SETTINGS)
-        );
+
+        let message =
+            format!("StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. {advice}");
         Err(InjectionRefusal::new(BELOW_SETTINGS, message))
     }
 
@@ -220,12 +234,20 @@ impl ScaleDown {
     }
 }
 
-/// [`StatefulSet::node_count`] of an object in a review. A `Scale` omits the number 0, and has no annotations.
+/// The nodes of an object in a review that run, or are stopped and keep their disks. A `Scale` omits the number 0, and has
+/// no annotations.
 pub(crate) fn node_count(set: &Value) -> u32 {
     match set.pointer("/spec/replicas").and_then(|replicas| u32::deserialize(replicas).ok()) {
+        None | Some(0) if claim_retention(set) == ClaimRetention::Delete => 0,
         None | Some(0) => annotation(set, STOPPED_REPLICAS_ANNOTATION).and_then(|text| text.parse().ok()).unwrap_or(0),
         Some(replicas) => replicas,
     }
+}
+
+/// [`StatefulSet::claim_retention`] of an object in a review.
+pub(crate) fn claim_retention(set: &Value) -> ClaimRetention {
+    let policy = set.pointer("/spec/persistentVolumeClaimRetentionPolicy/whenScaled");
+    policy.and_then(|policy| ClaimRetention::deserialize(policy).ok()).unwrap_or_default()
 }
 
 /// `host:port` of the agent that observes the members of the cluster.
@@ -319,6 +341,7 @@ mod tests {
     fn drain_is_started_only_if_the_settings_allow_it() {
         let set = ManagedStatefulSet {
             config_map: String::new(),
+            retention: ClaimRetention::Retain,
             service: String::new(),
             first_ordinal: 0,
             replicas: 5,
@@ -349,6 +372,7 @@ mod tests {
     fn pod_of_a_deleted_pool_needs_its_agent() {
         let set = ManagedStatefulSet {
             config_map: String::new(),
+            retention: ClaimRetention::Retain,
             service: String::new(),
             first_ordinal: 0,
             replicas: 5,

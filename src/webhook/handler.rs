@@ -324,7 +324,7 @@ impl Webhook {
         match self.reader.settings_of_stateful_set(namespace, &change.stateful_set, from).await {
             Ok(Some((_, cluster))) if change.keeps_pool(&cluster) => {}
             Ok(Some((set, cluster))) => {
-                change.check_settings(&cluster, namespace)?;
+                change.check_settings(&cluster, namespace, set.retention)?;
                 let pods = change.removed_pods(&set, &cluster, namespace)?;
                 let advice = change.drain_advice(&cluster);
                 drop(cluster);

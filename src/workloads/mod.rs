@@ -19,4 +19,4 @@ pub use kafka_container::{
 };
 pub use metadata::KnownMetadata;
 pub use pod::Pod;
-pub use stateful_set::StatefulSet;
+pub use stateful_set::{ClaimRetention, StatefulSet};

@@ -26,6 +26,23 @@ pub struct StatefulSetSpec {
     template: ObjectTemplate,
     #[serde(deserialize_with = "bounded::list")]
     volume_claim_templates: Vec<ObjectTemplate>,
+    persistent_volume_claim_retention_policy: RetentionPolicy,
+}
+
+/// What Kubernetes does with the claims of the pods that a scale-down removes (KEP-1847).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub enum ClaimRetention {
+    #[default]
+    Retain,
+    /// An unknown policy may delete them too.
+    #[serde(other)]
+    Delete,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RetentionPolicy {
+    when_scaled: ClaimRetention,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -60,7 +77,24 @@ struct StatefulSetStatus {
     update_revision: String,
 }
 
+impl ClaimRetention {
+    /// Why the nodes of a StatefulSet with [`Self::Delete`] cannot be stopped, and the command that changes its policy.
+    /// `flags` are those of kubectl, each with a leading space.
+    pub fn refusal_of_stop(name: &str, flags: &str) -> String {
+        let patch = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
+        format!(
+            "StatefulSet {name} has whenScaled: Delete, so Kubernetes would delete the disks of the stopped nodes. To \
+             keep them, first run `kubectl patch statefulset {name}{flags} -p '{patch}'`, and make the same change in \
+             your manifests"
+        )
+    }
+}
+
 impl StatefulSet {
+    pub fn claim_retention(&self) -> ClaimRetention {
+        self.spec.persistent_volume_claim_retention_policy.when_scaled
+    }
+
     pub fn first_ordinal(&self) -> u32 {
         self.spec.ordinals.start
     }

@@ -844,6 +844,16 @@ fn stateful_set_is_validated_at_admission() {
     let mut deleting = set(3);
     deleting["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     assert_eq!(evaluate(&deleting).unwrap().warnings.len(), 1);
+    for (replicas, annotations) in [
+        (0, json!({"kraftlet.dev/stopped-replicas": "3"})),
+        (2, json!({"kraftlet.dev/accept": "ReplicasBelowSettings"})),
+    ] {
+        let mut stopped = set(replicas);
+        stopped["metadata"]["annotations"] = annotations;
+        assert!(scaled(3, &stopped).is_ok());
+        stopped["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
+        assert!(scaled(3, &stopped).unwrap_err().to_string().contains("would delete the disks"));
+    }
     let mut rolling = set(3);
     rolling["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"});
     assert_eq!(evaluate(&rolling), Ok(InjectionPlan::default()));

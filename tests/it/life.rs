@@ -81,6 +81,25 @@ fn stopped_cluster_differs_from_one_that_lacks_its_pods() {
 }
 
 #[test]
+fn stop_that_would_delete_disks_changes_nothing() {
+    let proxied = installed();
+    let set_policy = |policy: Value| {
+        proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["persistentVolumeClaimRetentionPolicy"] = policy);
+    };
+
+    set_policy(json!({"whenScaled": "Delete"}));
+    let before = proxied.objects.get(STATEFUL_SET);
+    for line in ["stop events", "stop events --confirm"] {
+        check(&proxied, line, 2, "`kubectl patch statefulset events --namespace prod -p '");
+    }
+    assert_eq!(proxied.objects.get(STATEFUL_SET), before);
+    assert_eq!(names(&proxied, PODS).len(), 2);
+
+    set_policy(json!({"whenScaled": "Retain", "whenDeleted": "Delete"}));
+    check(&proxied, "stop events --confirm", 0, "Cluster events is stopped");
+}
+
+#[test]
 fn one_stopped_pool_is_a_fault() {
     let proxied = installed();
     let mut pool = stateful_set("events-broker", "10Gi");

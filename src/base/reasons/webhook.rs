@@ -177,7 +177,7 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     QuorumTypeChanged,
 
     /// The StatefulSet would have fewer pods than its pool in the settings. The replicas and votes of the stopped nodes
-    /// would be missing.
+    /// would be missing. With `whenScaled: Delete`, Kubernetes would also delete their disks, so no stop is accepted.
     ///
     /// [Remove the nodes](../scaling.md#remove-nodes), [stop them for a
     /// while](../how-to/restart-nodes.md#stop-nodes-for-a-while), or [stop the

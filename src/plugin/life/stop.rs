@@ -13,7 +13,7 @@ use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::session::{ClusterArgs, FieldOwners};
 use crate::state::StoredSettings;
-use crate::workloads::StatefulSet;
+use crate::workloads::{ClaimRetention, StatefulSet};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
@@ -53,6 +53,7 @@ pub(crate) fn stop(global: &ClusterArgs, args: &KubectlStopArgs) -> Result<Comma
         for set in &running {
             // The webhook refuses each change of a pool that is being removed. No other pool may have stopped by then.
             pool_of(cluster, set).await?;
+            check_disks_are_kept(cluster, set)?;
             let nodes = pluralize(set.spec.replicas as usize, "node");
             cluster.progress.print(&format!("StatefulSet {} has {nodes} to stop", set.metadata.name));
         }
@@ -100,6 +101,15 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
         cluster.progress.print(&format!("All pods of cluster {} are ready.", cluster.name));
         Ok(())
     })
+}
+
+/// The webhook refuses such a stop too, but it may be of an earlier release, or not installed.
+fn check_disks_are_kept(cluster: &NamedCluster, set: &StatefulSet) -> Result<(), CommandError> {
+    if set.claim_retention() == ClaimRetention::Retain {
+        return Ok(());
+    }
+    let message = ClaimRetention::refusal_of_stop(&set.metadata.name, &cluster.flags);
+    Err(CommandError::new(Exit::ActionRequired, Reason::ReplicasBelowSettings, message))
 }
 
 async fn pool_of(cluster: &NamedCluster, set: &StatefulSet) -> Result<Pool, CommandError> {
