@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Result;
 use nix::sys::signal::Signal;
 
-use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, TestCase};
+use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::ChildProcess;
 use crate::supervisor::RUN_FOLDER;
@@ -25,11 +25,11 @@ const RUNS: [(&[&str], u64, u64); 3] = [
     (&["--only", "kubernetes/signer"], 4, 60_000),
 ];
 
+/// The network namespaces of another case would count as leftovers.
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Kafka, "harness/interrupted", 8, run)
+        TestCase::standalone(CaseTag::Kafka, "harness/interrupted", WHOLE_MACHINE, run)
             .needs(machine::for_pods(KubernetesRelease::V1_34))
-            .exclusive(KUBERNETES)
             .exclusive(CARGO)
             .only_in_all(),
     ]

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
+use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES_BUILD, RELEASE_BUILD, TestCase, WHOLE_MACHINE};
 use crate::machine::{GO, Prerequisite, ZIG, apt};
 use crate::process::{output_of, retried};
 use crate::repository;
@@ -15,15 +15,14 @@ use crate::testbed::programs::cargo;
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
-/// Builds that other cases need. They run first. The cases on Kubernetes have the resources of both, so they use no
-/// capacity until both have ended.
+/// Builds that other cases need. They run first.
 pub(crate) fn build_cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Build, "build/kubernetes-1.37", KUBERNETES_BUILD_WEIGHT, |context| {
             context.run_in_background(script(context, "kubernetes/build.sh").arg("kubernetes"))
         })
         .needs([GO])
-        .exclusive(KUBERNETES)
+        .exclusive(KUBERNETES_BUILD)
         .only_in_all(),
         // It has its own target folder, so it does not block the tests.
         // The weight leaves capacity for the tests and one cluster of `kafka/renewals`.

@@ -13,10 +13,10 @@ pub use crate::testbed::context::CaseContext;
 /// A weight above the capacity of any machine, so that no other case runs at the same time.
 pub const WHOLE_MACHINE: u32 = u32::MAX;
 
-/// Resources for [`TestCase::exclusive`]. Cargo locks a target folder, and there is one Kubernetes cluster.
+/// Resources for [`TestCase::exclusive`]. Cargo locks a target folder, and so does the build of Kubernetes.
 pub const CARGO: &str = "cargo";
 pub const RELEASE_BUILD: &str = "release build";
-pub const KUBERNETES: &str = "kubernetes";
+pub const KUBERNETES_BUILD: &str = "kubernetes build";
 
 /// What a case tests. `--list` prints it in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub enum CaseBody {
     Standalone(StandaloneBody),
     /// The case uses a shared cluster and leaves it unchanged, so that cases with the same spec can use it too.
     Shared(ClusterSpec, SharedBody),
-    /// The case uses the Kubernetes cluster of the run.
+    /// The case gets a new Kubernetes cluster.
     Kubernetes(KubernetesSetup, KubernetesBody),
 }
 
@@ -101,7 +101,7 @@ impl TestCase {
         Self { body, ..Self::standalone(CaseTag::Kafka, name, weight, |_| Ok(())) }
     }
 
-    /// A case of the default suite on Kubernetes. Cases with the same setup that follow each other share a cluster.
+    /// A case of the default suite on Kubernetes.
     pub fn on_kubernetes(
         name: impl Into<String>,
         weight: u32,
@@ -110,7 +110,8 @@ impl TestCase {
     ) -> Self {
         let body = CaseBody::Kubernetes(setup, Box::new(body));
         let case = Self { body, ..Self::standalone(CaseTag::Kubernetes, name, weight, |_| Ok(())) };
-        case.needs(machine::for_pods(setup.release)).exclusive(KUBERNETES).exclusive(RELEASE_BUILD)
+        let case = case.needs(machine::for_pods(setup.release));
+        if setup.release.is_built() { case.exclusive(KUBERNETES_BUILD) } else { case }
     }
 
     /// A case of `--all` that only compiles and computes. It uses [`CaseContext::run_in_background`], so it

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
@@ -14,14 +13,14 @@ use libtest_mimic::{Arguments, Failed, Trial};
 
 use crate::cluster::spec::ClusterSpec;
 use crate::cluster::{TestCluster, training};
-use crate::harness::case::{CaseBody, CaseContext, CaseTag, TestCase};
+use crate::harness::case::{CaseBody, CaseContext, TestCase};
 use crate::harness::options::RunOptions;
 use crate::harness::passed::PassedCases;
 use crate::harness::report::CaseOutcome;
 use crate::harness::scheduler::{MachineCapacity, ScheduledJob};
 use crate::harness::shared::SharedCluster;
 use crate::harness::{report, scheduler};
-use crate::kubernetes::{BuildProfile, KubernetesSetup, SharedKubernetes};
+use crate::kubernetes::{BuildProfile, KubernetesCluster, KubernetesSetup};
 use crate::machine;
 use crate::testbed::Testbed;
 
@@ -55,16 +54,7 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> R
         reports: String::new(),
         started_at: Instant::now(),
     };
-    let kubernetes_cases = remaining.iter().filter(|case| case.tag == CaseTag::Kubernetes).count().into();
-    let run = TestRun {
-        options,
-        testbed: &testbed,
-        passed,
-        senders,
-        kubernetes: SharedKubernetes::default(),
-        kubernetes_cases,
-        progress: Mutex::new(progress),
-    };
+    let run = TestRun { options, testbed: &testbed, passed, senders, progress: Mutex::new(progress) };
     let arguments = Arguments { test_threads: Some(trials.len()), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
         scope.spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
@@ -116,9 +106,6 @@ struct TestRun<'a> {
     testbed: &'a Testbed,
     passed: Option<PassedCases>,
     senders: BTreeMap<String, Sender<CaseOutcome>>,
-    kubernetes: SharedKubernetes,
-    /// The number of cases on Kubernetes that have not ended.
-    kubernetes_cases: AtomicUsize,
     progress: Mutex<RunProgress>,
 }
 
@@ -151,10 +138,6 @@ impl<'a> TestRun<'a> {
             let started_at = Instant::now();
             self.progress.lock().unwrap_or_else(PoisonError::into_inner).running.insert(case.name.clone());
             let failure = self.run_case(case, &mut shared).err().map(|error| format!("{error:#}"));
-            // The control plane uses CPU also without a case.
-            if case.tag == CaseTag::Kubernetes && self.kubernetes_cases.fetch_sub(1, Ordering::Relaxed) == 1 {
-                self.kubernetes.stop();
-            }
             self.end(CaseOutcome { name: case.name.clone(), took: started_at.elapsed(), failure });
         }
         if let Err(error) = shared.end() {
@@ -187,7 +170,7 @@ impl<'a> TestRun<'a> {
             CaseBody::Shared(spec, body) => self.run_shared(&context, spec, shared, body),
             CaseBody::Kubernetes(setup, body) => {
                 let profile = if self.options.dev_binary { BuildProfile::Dev } else { setup.profile };
-                self.kubernetes.with(&context, KubernetesSetup { profile, ..*setup }, |cluster| body(&context, cluster))
+                body(&context, &mut KubernetesCluster::start(&context, KubernetesSetup { profile, ..*setup })?)
             }
         }));
         let result = result.unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_message(&*panic))));

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::cache::hash_of;
+use crate::cache::{TestCache, hash_of};
 use crate::cluster::files::walk;
 use crate::process::{output_of, retried};
 use crate::repository;
@@ -16,6 +16,8 @@ use crate::testbed::context::CaseContext;
 use crate::testbed::release::{CONSOLE_LOG_2, KafkaRelease};
 
 pub const KRAFTLET_IMAGE: &str = "localhost/kraftlet:test";
+
+const KRAFTLET_ARCHIVE: &str = "kraftlet.tar";
 
 /// The modules that Kafka and the JMX agent need. A runtime with only these has a fifth of the size of the JDK.
 const JAVA_MODULES: &str = "java.base,java.logging,java.management,java.naming,java.security.jgss,java.security.sasl,\
@@ -67,10 +69,11 @@ pub fn clients(context: &CaseContext<'_>, kubectl: &Path) -> Result<PathBuf> {
 
 /// Returns the archive of kraftlet's image, built as for a release.
 pub fn kraftlet_release(context: &CaseContext<'_>) -> Result<PathBuf> {
-    let (image, mut build) = (context.folder.join("kraftlet.tar"), Command::new(repository().join("images/build.sh")));
-    build.env("KRAFTLET", context.testbed.release_binary()?);
-    context.run(build.arg(&image).arg(KRAFTLET_IMAGE))?;
-    Ok(image)
+    once_for_the_run(context, "release", |folder| {
+        let mut build = Command::new(repository().join("images/build.sh"));
+        build.env("KRAFTLET", context.testbed.release_binary()?);
+        context.run(build.arg(folder.join(KRAFTLET_ARCHIVE)).arg(KRAFTLET_IMAGE))
+    })
 }
 
 /// Returns the archive of an image from the same Dockerfile, with the binary of the dev profile.
@@ -81,16 +84,22 @@ pub fn kraftlet_dev(context: &CaseContext<'_>) -> Result<PathBuf> {
 
 /// Returns the archive of the image `name`, with a binary that is not static and its shared libraries.
 pub fn of_dev_binary(context: &CaseContext<'_>, name: &str, binary: &Path, jar: &Path) -> Result<PathBuf> {
-    let folder = &context.folder;
-    context.run(Command::new("strip").arg(binary).arg("-o").arg(folder.join("kraftlet")))?;
-    fs::copy(jar, folder.join("ssl-engine.jar"))?;
-    retried(|| context.run(Command::new(repository().join("images/jmx-exporter.sh")).arg(folder)))?;
-    let image = folder.join("kraftlet.tar");
-    let mut archive = archive_command(&image, name);
-    archive.arg("--dockerfile").arg(repository().join("images/Dockerfile"));
-    archive.args(["--build-arg", "VERSION=test", "--context"]).arg(folder);
-    context.run(archive.args(shared_libraries(folder, ["./kraftlet"])?))?;
-    Ok(image)
+    once_for_the_run(context, &hash_of(&[binary.as_os_str().as_encoded_bytes()]), |folder| {
+        context.run(Command::new("strip").arg(binary).arg("-o").arg(folder.join("kraftlet")))?;
+        fs::copy(jar, folder.join("ssl-engine.jar"))?;
+        retried(|| context.run(Command::new(repository().join("images/jmx-exporter.sh")).arg(folder)))?;
+
+        let mut archive = archive_command(&folder.join(KRAFTLET_ARCHIVE), name);
+        archive.arg("--dockerfile").arg(repository().join("images/Dockerfile"));
+        archive.args(["--build-arg", "VERSION=test", "--context"]).arg(folder);
+        context.run(archive.args(shared_libraries(folder, ["./kraftlet"])?))
+    })
+}
+
+/// Returns the [`KRAFTLET_ARCHIVE`] that `build` has written to its folder, for this case or an earlier one.
+fn once_for_the_run(context: &CaseContext<'_>, key: &str, build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+    let images = TestCache::at(&context.testbed.run_folder.join("images"))?;
+    Ok(images.entry(&format!("kraftlet-image-{key}"), build)?.join(KRAFTLET_ARCHIVE))
 }
 
 /// Returns the archive of `localhost/apache/kafka:<version>`, from the cache if its sources are unchanged.

@@ -1,5 +1,5 @@
-//! A real Kubernetes with manifests/install, in network namespaces without outside access. It has one machine, to
-//! which a case can add workers.
+//! A real Kubernetes, in network namespaces without outside access. It has one machine, to which a case can add workers.
+//! Several of them can run at the same time.
 
 pub mod network;
 pub mod certificates;
@@ -18,7 +18,6 @@ pub mod velero;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -70,11 +69,10 @@ pub struct KubernetesCluster {
     pub node: KubernetesNode,
     /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
-    pub setup: KubernetesSetup,
 }
 
 impl KubernetesCluster {
-    /// Builds binaries and images, starts the cluster and installs kraftlet.
+    /// Builds binaries and images, and starts the cluster. kraftlet is not installed yet.
     pub fn start(context: &CaseContext<'_>, setup: KubernetesSetup) -> Result<Self> {
         let (kraftlet, image) = match setup.profile {
             BuildProfile::Dev => (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?),
@@ -84,9 +82,8 @@ impl KubernetesCluster {
         node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
-        let cluster = Self { workers: Vec::new(), node, kraftlet, setup };
-        cluster.install(context)?;
-        Ok(cluster)
+        context.note("Kubernetes is ready");
+        Ok(Self { workers: Vec::new(), node, kraftlet })
     }
 
     /// Applies manifests/install and waits until its Deployments are available.
@@ -166,37 +163,6 @@ impl KubernetesCluster {
             text += &format!("\n--- {pod}\n{logs}");
         }
         text
-    }
-}
-
-/// The cluster that all cases of a run share, each in its own namespace. The first case that needs it starts it.
-#[derive(Debug, Default)]
-pub struct SharedKubernetes {
-    cluster: Mutex<Option<KubernetesCluster>>,
-}
-
-impl SharedKubernetes {
-    /// Stops the cluster. The next case that needs it starts a new one.
-    pub fn stop(&self) {
-        *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-
-    /// Runs a case with the cluster. The cluster is replaced if it has another setup, or if the last case has failed
-    /// or has added workers.
-    pub fn with(
-        &self,
-        context: &CaseContext<'_>,
-        setup: KubernetesSetup,
-        case: impl FnOnce(&mut KubernetesCluster) -> Result<()>,
-    ) -> Result<()> {
-        let mut slot = self.cluster.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut cluster = match slot.take().filter(|cluster| cluster.setup == setup) {
-            Some(cluster) => cluster,
-            None => KubernetesCluster::start(context, setup)?,
-        };
-        case(&mut cluster)?;
-        *slot = Some(cluster).filter(|cluster| cluster.workers.is_empty());
-        Ok(())
     }
 }
 

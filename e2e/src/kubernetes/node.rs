@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::Result;
 
@@ -16,6 +17,9 @@ use crate::process::output_of;
 use crate::repository;
 use crate::supervisor::{release_kernel_objects, release_mounts, run_name};
 use crate::testbed::context::CaseContext;
+
+/// The number of clusters that this run has started.
+static STARTED: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Debug)]
 pub struct KubernetesNode {
@@ -31,12 +35,17 @@ pub struct KubernetesNode {
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
     pub fn start(context: &CaseContext<'_>, release: KubernetesRelease, delays: KubernetesDelays) -> Result<Self> {
-        let folder = context.testbed.run_folder.join("kubernetes");
+        // No name is the prefix of another one, because kernel objects are released by their prefix.
+        let name = format!("k8s-{:03}", STARTED.fetch_add(1, Ordering::Relaxed));
+        let network = format!("{}-{name}", run_name(&context.testbed.run_folder));
+        let folder = context.testbed.run_folder.join(name);
+
         let programs = release.programs(&context.testbed.cache)?;
-        let host = NetworkHost::new(&run_name(&context.testbed.run_folder), folder.join("log"));
+        let host = NetworkHost::new(&network, folder.join("log"));
         let pki = certificates::create(&folder, API_IP, NODE_IP)?;
         let machine = KubernetesMachine::first(&folder, &host.network, release, delays, &programs, &pki);
         let node = Self { folder, programs, machine, host, pki };
+
         node.create_network()?;
         node.start_api()?;
         node.start_controllers()?;

@@ -5,7 +5,7 @@ use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::machine::KubernetesDelays;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
-use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesSetup, SharedKubernetes};
+use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesCluster, KubernetesSetup};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
@@ -20,35 +20,39 @@ const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 /// set, it then prints renewals until Ctrl-C.
 pub(crate) fn run_demo(context: &CaseContext<'_>, once: bool) -> Result<()> {
     print_event("starting Kubernetes and building the images, then kubectl apply -k manifests/install");
-    SharedKubernetes::default().with(context, SETUP, |cluster| {
-        let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
-        print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
-        let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;
-        kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
-        kafka.expect_healthy()?;
-        print_event("three pods are ready, and the quorum is healthy");
-        kafka.start_clients_of_signer()?;
-        print_event("clients produce and consume; kubectl kraftlet status");
-        print!("{}", kafka.run_plugin(&["status"])?.output());
-        print_renewals(&kafka)?;
-        let leader = kafka.leader()?;
-        print_event(&format!("kubectl delete pod {leader}, the quorum leader"));
-        kafka.kubectl(&["delete", "pod", &leader, "--wait=true"])?;
-        kafka.expect_healthy()?;
-        print_event(&format!("{leader} runs again, and the quorum is healthy; kubectl kraftlet renew --all"));
-        print!("{}", kafka.run_plugin(&["renew", "--all"])?.output());
-        print!("{}", kafka.run_plugin(&["status"])?.output());
-        if !once {
-            print_event("the cluster continues to run; stop it with Ctrl-C");
-            loop {
-                print_renewals(&kafka)?;
-            }
+    let cluster = &mut KubernetesCluster::start(context, SETUP)?;
+    cluster.install(context)?;
+
+    let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
+    print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
+    let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;
+    kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
+    kafka.expect_healthy()?;
+    print_event("three pods are ready, and the quorum is healthy");
+
+    kafka.start_clients_of_signer()?;
+    print_event("clients produce and consume; kubectl kraftlet status");
+    print!("{}", kafka.run_plugin(&["status"])?.output());
+    print_renewals(&kafka)?;
+
+    let leader = kafka.leader()?;
+    print_event(&format!("kubectl delete pod {leader}, the quorum leader"));
+    kafka.kubectl(&["delete", "pod", &leader, "--wait=true"])?;
+    kafka.expect_healthy()?;
+    print_event(&format!("{leader} runs again, and the quorum is healthy; kubectl kraftlet renew --all"));
+    print!("{}", kafka.run_plugin(&["renew", "--all"])?.output());
+    print!("{}", kafka.run_plugin(&["status"])?.output());
+    if !once {
+        print_event("the cluster continues to run; stop it with Ctrl-C");
+        loop {
+            print_renewals(&kafka)?;
         }
-        kafka.stop_clients()?;
-        kafka.expect_no_restarts(true)?;
-        print_event("no request failed, no record was lost, and no container was restarted");
-        kafka.delete()
-    })
+    }
+
+    kafka.stop_clients()?;
+    kafka.expect_no_restarts(true)?;
+    print_event("no request failed, no record was lost, and no container was restarted");
+    Ok(())
 }
 
 /// Waits until each pod has renewed its leaf without an order, and prints each new leaf.

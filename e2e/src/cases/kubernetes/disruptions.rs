@@ -63,8 +63,7 @@ fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kubectl(&["cordon", MACHINE])?;
     never_blocked(kafka)?;
     short_grace_period(kafka)?;
-    remove_namespace(kafka)?;
-    kafka.cluster.kubectl(&["uncordon", MACHINE]).map(drop)
+    remove_namespace(kafka)
 }
 
 /// Drains the two pods that are in sync. Their evictions come at the same time.
@@ -192,13 +191,11 @@ fn without_webhook(kafka: &KafkaPods<'_>) -> Result<()> {
     expect_dry_run(kafka, "can stop now")
 }
 
-/// Later cases share the cluster, so the component is started after a failure too.
 fn while_down(kafka: &KafkaPods<'_>, component: &str, check: impl FnOnce() -> Result<()>) -> Result<()> {
     let deployment = format!("deployment/kraftlet-{component}");
     kafka.cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "scale", &deployment, "--replicas=0"])?;
-    let checked = check();
-    kafka.cluster.install(kafka.context)?;
-    checked
+    check()?;
+    kafka.cluster.install(kafka.context)
 }
 
 fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {

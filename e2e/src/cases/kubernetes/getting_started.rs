@@ -5,9 +5,7 @@ use std::io::Write;
 use anyhow::{Context, Result};
 
 use crate::cases::kubernetes::combined::create_volumes;
-use crate::cases::kubernetes::life::delete_disks;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
-use crate::kubernetes::BuildProfile;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::append_to;
 
@@ -20,22 +18,14 @@ type GuideSteps = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
 /// Follows the page, and takes `steps` before it removes the cluster.
 pub(super) fn continue_with(kafka: &mut KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
-    let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
-    follow(kafka, steps).inspect_err(|_| kafka.context.note(kafka.cluster.pods_and_logs(NAMESPACE)))?;
-    kafka.namespace = own_namespace;
-    kafka.cluster.install(kafka.context)
-}
-
-fn follow(kafka: &KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
-    delete_disks(kafka)?;
+    NAMESPACE.clone_into(&mut kafka.namespace);
     create_volumes(kafka)?;
     let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
     let reader = PageReader::new(kafka)?;
     reader.run("kubectl config set-context --current --namespace=default\n", "")?;
-    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
-    // `images/build.sh` packs only a release binary. With another one, the image of the test replaces the first step.
+    // The image of the test replaces the first step.
     let after_build = start.split_once("## 2. ").context("the page has no second step")?.1;
-    reader.follow_text(if kafka.cluster.setup.profile == BuildProfile::Release { &start } else { after_build })?;
+    reader.follow_text(after_build)?;
     steps(kafka, &reader)?;
     reader.follow_text(&removal)
 }

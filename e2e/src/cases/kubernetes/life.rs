@@ -41,16 +41,9 @@ const DEDICATED_POOLS: &str = r#"--set-json 'pools=[{"roles": ["broker"], "repli
     {"name": "controller", "roles": ["controller"], "replicas": 1, "nodeIds": {"first": 1000}}]'"#;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let own_namespace = std::mem::replace(&mut kafka.namespace, NAMESPACE.to_owned());
-    live(kafka).inspect_err(|_| kafka.context.note(kafka.cluster.pods_and_logs(NAMESPACE)))?;
-    kafka.namespace = own_namespace;
-    Ok(())
-}
-
-fn live(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    NAMESPACE.clone_into(&mut kafka.namespace);
     let reader = PageReader::new(kafka)?;
     kafka.apply(&format!("---\n{STORAGE_CLASS}"))?;
-    delete_disks(kafka)?;
     install(kafka, &reader, &format!("--set settings.certificates.node.lifetime={}s", LEAF_LIFETIME.as_secs()))?;
     let first = identity(kafka)?;
     write_and_revoke(kafka, &reader)?;
@@ -194,9 +187,7 @@ fn install_anew(kafka: &mut KafkaPods<'_>, former: &[String; 2]) -> Result<()> {
     kafka.context.verify("the same name has a new id and a new CA", is_new)?;
     expect_clean_stop(kafka, "helm uninstall of two pools", || reader.run("helm uninstall events\n", ""))?;
     reader.run("kubectl delete namespace kafka; kubectl kraftlet remove events --confirm\n", "is removed")?;
-    reader.run("! kubectl get secret kafka.events -n kraftlet-ca\n", "NotFound")?;
-    kafka.kubectl(&["delete", "storageclass", "growing"])?;
-    delete_disks(kafka)
+    reader.run("! kubectl get secret kafka.events -n kraftlet-ca\n", "NotFound")
 }
 
 /// Reports the time until `step` has ended and no pod is left.
@@ -270,7 +261,7 @@ fn delete_volumes(kafka: &KafkaPods<'_>) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn delete_disks(kafka: &KafkaPods<'_>) -> Result<()> {
+fn delete_disks(kafka: &KafkaPods<'_>) -> Result<()> {
     delete_volumes(kafka)?;
     if disks(kafka).exists() {
         fs::remove_dir_all(disks(kafka))?;

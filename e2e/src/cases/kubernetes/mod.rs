@@ -1,4 +1,4 @@
-//! kraftlet and real Kafka in the pods of a real Kubernetes. The cases share one cluster, each in its own namespace.
+//! kraftlet and real Kafka in the pods of a real Kubernetes. Each case has a Kubernetes of its own.
 
 mod access;
 mod admission;
@@ -49,8 +49,7 @@ use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::machine::{GO, Prerequisite, WORKERS, apt};
 
-/// Three JVMs and the control plane. This is also the weight of the build of the release binary, so that the first case
-/// can start as soon as that build ends.
+/// Three JVMs and the control plane. Two such cases fit on two cores, because both mostly wait.
 const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
@@ -63,7 +62,7 @@ const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1
 const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
 
 /// The cases of the default run cover injection, signer, renewal, a restart and commits. That run has no time for a release
-/// build. Cases with the same setup follow each other, so that they share a cluster.
+/// build.
 pub(crate) fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
     let from_git = |name, body| {
@@ -71,20 +70,23 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase { weight: WHOLE_MACHINE, ..case }
     };
     let of_all = [
-        with_history(case(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
-        with_history(case(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
-        with_history(case(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
-        with_history(case(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
+        with_history(before_installation(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
+        with_history(before_installation(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
+        with_history(before_installation(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
+        with_history(before_installation(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
         case(USUAL, "chart", &[], chart::run).needs([GO]),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
         case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),
-        case(USUAL, "guides/clients", COMBINED_PODS, guides::clients::run).needs_programs(&[apt::KCAT, apt::PIP]),
-        case(USUAL, "guides/cas", COMBINED_PODS, guides::cas::run).needs_programs(&[apt::KCAT]),
-        case(USUAL, "guides/changes", COMBINED_PODS, guides::changes::run).needs([GO]).needs_programs(&[apt::KCAT]),
-        case(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
+        before_installation(USUAL, "guides/clients", COMBINED_PODS, guides::clients::run)
+            .needs_programs(&[apt::KCAT, apt::PIP]),
+        before_installation(USUAL, "guides/cas", COMBINED_PODS, guides::cas::run).needs_programs(&[apt::KCAT]),
+        before_installation(USUAL, "guides/changes", COMBINED_PODS, guides::changes::run)
+            .needs([GO])
+            .needs_programs(&[apt::KCAT]),
+        before_installation(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
@@ -121,7 +123,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),
         case(NEWEST, "pod-certificates", COMBINED_PODS, pod_certificates::run),
-        case(NEWEST, "guides-of-sources", COMBINED_PODS, guides::sources::run),
+        before_installation(NEWEST, "guides-of-sources", COMBINED_PODS, guides::sources::run),
         case(NEWEST, "autoscaling", autoscaling::PODS, autoscaling::run),
         case(NEWEST, "attacked", &[], overload::run),
         TestCase { weight: WHOLE_MACHINE, ..case(NEWEST, "fleet", &[], fleet::run) },
@@ -146,18 +148,29 @@ pub(crate) fn cases() -> Vec<TestCase> {
 
 type PodsCaseBody = fn(&mut KafkaPods<'_>) -> Result<()>;
 
+/// A case that begins with webhook and signer installed.
 fn case(setup: KubernetesSetup, name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
+    before_installation(setup, name, pods, move |kafka| {
+        kafka.cluster.install(kafka.context)?;
+        body(kafka)
+    })
+}
+
+/// A case that installs kraftlet itself.
+fn before_installation(
+    setup: KubernetesSetup,
+    name: &'static str,
+    pods: &'static [&'static str],
+    body: impl Fn(&mut KafkaPods<'_>) -> Result<()> + Send + Sync + 'static,
+) -> TestCase {
     let namespace = name.replace('/', "-");
     // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
     // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
         let mut kafka = KafkaPods::new(context, cluster, &namespace, pods)?;
-        if let Err(error) = body(&mut kafka).and_then(|()| verify_system_memory(&kafka)) {
-            context.note(kafka.cluster.pods_and_logs(&namespace));
-            return Err(error);
-        }
-        kafka.delete()
+        let result = body(&mut kafka).and_then(|()| verify_system_memory(&kafka));
+        result.inspect_err(|_| context.note(kafka.cluster.pods_and_logs(&kafka.namespace)))
     })
 }
 

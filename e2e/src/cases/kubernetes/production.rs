@@ -26,13 +26,14 @@ const MACHINES: [(&str, &str); 4] =
 const STAND_IN_LABEL: &str = "stand-in";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let spread = spread_over_machines(kafka).and_then(|()| disks_on_one_machine(kafka));
-    // Later cases share the cluster, so the machines are removed after a failure too.
+    spread_over_machines(kafka)?;
+    disks_on_one_machine(kafka)?;
+
     kafka.kubectl(&["delete", "statefulset", "spread", "bound", "--ignore-not-found"])?;
     kafka.kubectl(&["delete", "pods", "-l", "app in (spread, bound)", "--force"])?;
     kafka.cluster.kubectl(&["delete", "persistentvolumes", "-l", STAND_IN_LABEL, "--wait=false"])?;
     kafka.cluster.kubectl(&["delete", "nodes", "-l", STAND_IN_LABEL])?;
-    spread?;
+
     running_node(kafka)
 }
 

@@ -31,7 +31,7 @@ const CA_NAMESPACE: &str = "kraftlet-ca";
 /// This release has a chart for Kafka too. Of the values of both charts, only kraftlet's image changes.
 pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    replace_installation(kafka, &reader, "06d0c1a")?;
+    provide_release(kafka, &reader, "06d0c1a")?;
     start_old_charts(kafka, &reader)?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
     kafka.expect_clients_running()?;
@@ -62,8 +62,7 @@ pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let acknowledged = kafka.end_load(true)?;
     kafka.context.report(&format!("{acknowledged} records, none lost\n"));
 
-    uninstall(kafka, &reader)?;
-    kafka.cluster.install(kafka.context)
+    uninstall(kafka, &reader)
 }
 
 /// Uses a right and a value that 0.3.0 does not know, and then follows the way back.
@@ -140,7 +139,7 @@ fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
 /// Follows the upgrade guide and its rollback. Then removes webhook and signer, and installs them again.
 fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    let release = replace_installation(kafka, &reader, commit)?;
+    let release = provide_release(kafka, &reader, commit)?;
     // Besides the image, `signer` is the only value of all releases. The upgrade must keep what the user has set.
     let values = format!("--set image={OLD_IMAGE} --set signer=true");
     let install = format!("helm install kraftlet old/manifests/chart -n {SYSTEM_NAMESPACE} {values}");
@@ -237,7 +236,7 @@ fn expect_revoked(kafka: &KafkaPods<'_>, agents: &str) -> Result<()> {
 /// The signer of this release kept its Secrets in its own namespace, in their first format.
 pub(super) fn from_3f19185(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    let release = replace_installation(kafka, &reader, "3f19185")?;
+    let release = provide_release(kafka, &reader, "3f19185")?;
     let install = format!(
         "kubectl kustomize old/manifests/install | sed 's| kraftlet:0.1.0| {OLD_IMAGE}|' | kubectl apply -f -\n\
          kubectl rollout status deployment -n {SYSTEM_NAMESPACE} --timeout=5m\n"
@@ -262,14 +261,13 @@ fn restart_with_new_agents(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.context.verify_observed("every pod has the new agent", is_upgraded, &images)
 }
 
-/// Removes the present installation with its namespaces. The reader gets the release's files in the folder `old`.
-fn replace_installation(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, commit: &str) -> Result<EarlierRelease> {
+/// The reader gets the release's image, and its files in the folder `old`.
+fn provide_release(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, commit: &str) -> Result<EarlierRelease> {
     let context = kafka.context;
     let release = EarlierRelease::build(&context.testbed.cache, commit, &context.folder.join("build.log"))?;
     let image = images::of_dev_binary(context, OLD_IMAGE, &release.kraftlet, &release.engine_jar)?;
     kafka.cluster.node.import_image(&image)?;
     symlink(&release.source, reader.folder.join("old"))?;
-    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     Ok(release)
 }
 

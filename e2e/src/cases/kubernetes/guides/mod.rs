@@ -15,8 +15,6 @@ pub(super) fn without_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
-    // The reader begins with an empty Kubernetes.
-    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
     reader.follow("how-to/without-helm.md#Install kraftlet and start Kafka")?;
     kafka.expect_healthy()?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
@@ -25,7 +23,5 @@ pub(super) fn without_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
         .context
         .eventually("audit is healthy", || reader.run("kubectl kraftlet doctor --cluster audit\n", "healthy: "))?;
     reader.run("kubectl delete -f audit.yaml\n", "")?;
-    reader.follow("how-to/without-helm.md#Remove everything")?;
-    // The page ends with the removal of webhook and signer, which the next cases need.
-    kafka.cluster.install(kafka.context)
+    reader.follow("how-to/without-helm.md#Remove everything")
 }

@@ -15,7 +15,6 @@ use nix::sched::{CloneFlags, setns};
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::network::NODE_IP;
-use crate::supervisor::run_name;
 use crate::wait;
 
 /// Its server ends when it is dropped.
@@ -34,7 +33,7 @@ const ACCEPT_INTERVAL: Duration = Duration::from_millis(20);
 
 impl AgentStandIn {
     pub(super) fn start(kafka: &KafkaPods<'_>) -> Result<Self> {
-        let network = File::open(format!("/run/netns/{}", run_name(&kafka.context.testbed.run_folder)))?;
+        let network = File::open(format!("/run/netns/{}", kafka.cluster.node.machine.host.network))?;
         let listeners = thread::spawn(move || listen_in(&network)).join().map_err(|_| anyhow!("cannot listen"))??;
         let drained = Arc::new(Mutex::default());
         let shared = Arc::downgrade(&drained);

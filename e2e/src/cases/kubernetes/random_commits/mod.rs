@@ -83,9 +83,7 @@ fn with_setup(
     kafka.apply(SETUP)?;
     kafka.kubectl(&["wait", "--for=condition=Established", "customresourcedefinitions", "--all"])?;
     let agents = AgentStandIn::start(kafka)?;
-    body(kafka, &agents)?;
-    kafka.cluster.node.override_names(&[])?;
-    kafka.kubectl_with(&["delete", "-f", "-"], SETUP)?.require_success("kubectl delete").map(drop)
+    body(kafka, &agents)
 }
 
 /// A commit that breaks a rule ends its release, and the next one begins.
