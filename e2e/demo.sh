@@ -7,5 +7,6 @@ set -euo pipefail
 # shellcheck source=install.sh
 . "$E2E_DIR/install.sh"
 
+[[ " $* " =~ \ (-h|--help)\  ]] || check_kafka_tools
 install_compilers
 start_program demo "$@"

@@ -7,10 +7,6 @@ set -euo pipefail
 
 APT_LOG="$CACHE_DIR/apt.log"
 
-as_root() {
-    if [[ "$(id -u)" == 0 ]]; then "$@"; else sudo "$@"; fi
-}
-
 run_apt() {
     retry as_root env DEBIAN_FRONTEND=noninteractive apt-get "$@" >>"$APT_LOG" 2>&1 && return
     tail -n 15 "$APT_LOG" >&2
@@ -19,7 +15,7 @@ run_apt() {
 
 main() {
     local package offered=()
-    if ! command -v apt-get >/dev/null || ! as_root true; then
+    if ! can_install_packages; then
         log "not installed, because that needs apt-get and root: $*"
         exit 2
     fi

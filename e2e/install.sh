@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Installs what the build of kraftlet needs: Rust and a C compiler. To be sourced after lib.sh. The test runner installs
-# everything else; see e2e/src/machine.
+# everything else; see e2e/src/machine. Its build takes minutes, so what it could not install is named here first.
 
 # The release in rust-toolchain.toml. Other releases are not tested.
 RUST_RELEASE="$(sed -n 's/^channel = "\(.*\)"/\1/p' "$REPO_DIR/rust-toolchain.toml")"
@@ -8,7 +8,48 @@ RUST_RELEASE="$(sed -n 's/^channel = "\(.*\)"/\1/p' "$REPO_DIR/rust-toolchain.to
 # Rust comes first, because apt cannot install it. If it is missing, nothing else is installed.
 install_compilers() {
     find_rust
-    command -v cc >/dev/null || "$E2E_DIR/install-packages.sh" gcc libc6-dev || die 2 "no C compiler found; install gcc"
+    command -v cc >/dev/null || "$E2E_DIR/install-packages.sh" gcc libc6-dev || die 2 "no C compiler found; as root, run: apt-get install gcc libc6-dev"
+}
+
+# Ends the script if a program for the cases with Kafka is missing, and cannot be installed.
+check_kafka_tools() {
+    local missing=()
+    command -v cc >/dev/null || missing+=(gcc libc6-dev)
+    has_jdk || command -v micromamba >/dev/null || missing+=("$(jdk_package)")
+    command -v mvn >/dev/null || missing+=(maven)
+    command -v openssl >/dev/null || missing+=(openssl)
+
+    if ((${#missing[@]} > 0)) && ! can_install_packages; then
+        die 2 "programs are missing, and this user cannot install them; as root on Debian or Ubuntu, run: apt-get install ${missing[*]}"
+    fi
+}
+
+# Whether there is a JDK 17 or newer where e2e/src/machine/jdk.rs looks for one.
+has_jdk() {
+    local javac
+    for javac in javac /usr/lib/jvm/*/bin/javac "$CACHE_DIR"/jdk-*/environment/lib/jvm/bin/javac; do
+        if [[ "$("$javac" -version 2>&1)" =~ javac\ ([0-9]+) ]] && ((BASH_REMATCH[1] >= 17)); then
+            return 0
+        fi
+    done
+    return 1
+}
+
+# The default JDK of Ubuntu 22.04 is too old, and Debian 12 has no JDK 21.
+jdk_package() {
+    if [[ -n "$(apt-cache show openjdk-21-jdk-headless 2>/dev/null)" ]]; then
+        printf openjdk-21-jdk-headless
+    else
+        printf default-jdk-headless
+    fi
+}
+
+# warn_about_pods ARGUMENT...: the other cases of the run work without root and micromamba.
+warn_about_pods() {
+    if [[ "$(id -u)" != 0 ]]; then
+        log "warning: the cases in pods need root; to include them, run: sudo env \"HOME=\$HOME\" \"PATH=\$PATH\" $0 $*"
+    fi
+    command -v micromamba >/dev/null || log "warning: Kubernetes, Helm and Go are installed with micromamba, which is not in PATH"
 }
 
 # Adds the pinned Rust release to PATH, and installs it with rustup if needed.

@@ -20,6 +20,15 @@ retry() {
     return 1
 }
 
+as_root() {
+    if [[ "$(id -u)" == 0 ]]; then "$@"; else sudo "$@"; fi
+}
+
+# sudo may ask for a password.
+can_install_packages() {
+    command -v apt-get >/dev/null && as_root true 2>/dev/null
+}
+
 # Sets CARGO_TARGET_DIR to a folder in the cache, so that a new clone compiles only kraftlet and not its dependencies.
 #
 # Cargo compares only file times, so it could use the output of one checkout for another. Therefore each folder is locked

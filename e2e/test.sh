@@ -7,5 +7,11 @@ set -euo pipefail
 # shellcheck source=install.sh
 . "$E2E_DIR/install.sh"
 
+if (($# == 0)); then
+    check_kafka_tools
+elif [[ " $* " =~ \ --(gate|functional|all)\  && " $* " != *" --list "* ]]; then
+    check_kafka_tools
+    warn_about_pods "$@"
+fi
 install_compilers
 start_program e2e "$@"

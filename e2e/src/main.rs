@@ -9,8 +9,10 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::Parser;
 use kraftlet_e2e::cache::TestCache;
+use kraftlet_e2e::harness::case::TestCase;
 use kraftlet_e2e::harness::options::RunOptions;
-use kraftlet_e2e::harness::runner;
+use kraftlet_e2e::harness::passed::PassedCases;
+use kraftlet_e2e::harness::{grouping, runner};
 // The cases reach the modules of the library as `crate::NAME`.
 use kraftlet_e2e::*;
 
@@ -26,22 +28,37 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &RunOptions) -> anyhow::Result<u8> {
+    let cache = TestCache::of_user()?;
     if options.clean_cache {
-        TestCache::of_user()?.remove()?;
+        cache.remove()?;
         return Ok(0);
     }
-    let mut cases = cases::all();
-    cases.retain(|case| options.selects(&case.name, case.suite));
-    ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
-    ensure!(options.part < options.parts.get(), "there is no part {} of {}", options.part, options.parts);
-    let cases = Vec::from_iter(cases.into_iter().skip(options.part).step_by(options.parts.get()));
+
+    let passed = PassedCases::read(&cache);
+    let cases = select(options, &passed)?;
     if options.list {
-        runner::list(&cases);
+        runner::list(&cases, &passed);
         return Ok(0);
     }
+
     if let Some(folder) = supervisor::run_folder() {
-        return runner::run(options, cases, folder);
+        return runner::run(options, cases, &passed, folder);
     }
-    let environment = machine::prepare(&TestCache::of_user()?, cases.iter().map(|case| &case.prerequisites[..]))?;
+    let environment = machine::prepare(&cache, cases.iter().map(|case| &case.prerequisites[..]))?;
     supervisor::supervise(options.keep, environment)
+}
+
+/// The cases of this run, in the order in which they start.
+fn select(options: &RunOptions, passed: &PassedCases) -> anyhow::Result<Vec<TestCase>> {
+    let mut cases = cases::all();
+    cases.retain(|case| options.selects(&case.name, cases::suites::suite_of(&case.name)));
+    ensure!(!cases.is_empty(), "no case name contains one of {:?}", options.patterns());
+
+    ensure!(options.part < options.parts.get(), "there is no part {} of {}", options.part, options.parts);
+    let cases = grouping::part(cases, options.part, options.parts);
+
+    if options.stalest.is_none() {
+        return Ok(cases);
+    }
+    Ok(grouping::stalest_first(cases, |name| passed.last(name).map(|pass| pass.ended_at)))
 }

@@ -61,7 +61,7 @@ impl TestNodeFolder {
         command.env("KRAFTLET_ENGINE_JAR", self.path("engine.jar")).env("POD_NAME", "kafka-0");
         // With cargo's search path, the dynamic linker tries to open many files that do not exist.
         command.env_remove("LD_LIBRARY_PATH");
-        let output = command.output().expect("strace is not installed; e2e/test.sh installs it");
+        let output = command.output().expect("strace is not installed; e2e/test.sh --gate installs it");
         let succeeded = output.status.success();
         assert!(succeeded || killed_at.is_some(), "{}", String::from_utf8_lossy(&output.stderr));
         succeeded

@@ -33,7 +33,7 @@ buildah run --isolation chroot "$(buildah from --pull-never localhost/kraftlet)"
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/dockerfile", WHOLE_MACHINE, run);
-    vec![case.needs_programs(&[apt::BUILDAH, apt::MAVEN]).exclusive(RELEASE_BUILD).only_in_all()]
+    vec![case.needs_programs(&[apt::BUILDAH, apt::MAVEN]).exclusive(RELEASE_BUILD)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -17,7 +17,7 @@ use crate::process::{ProcessOutput, output_of, run_command};
 
 /// One case, which tests one fault after another. Each is repaired before the next.
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/doctor", 4, run).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/doctor", 4, run)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

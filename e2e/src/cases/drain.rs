@@ -38,17 +38,15 @@ const UNTHROTTLED_BYTES: u32 = 11 * BYTES_PER_SECOND + 4 * FETCH_BYTES;
 pub(crate) fn cases() -> Vec<TestCase> {
     let rebalance = |release: &'static str| {
         let spec = ClusterSpec::new(release, NodeLayout::Dedicated).replicas(2);
-        let case =
-            TestCase::standalone(CaseTag::Kafka, format!("kafka/rebalance/{release}"), spec.nodes(), move |context| {
-                let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
-                drain(context, cluster)?;
-                restore_broker(context, cluster)?;
-                rebalance(context, cluster)?;
-                unregister_running_broker(context, cluster)?;
-                // Kafka 3.9 does not list fenced brokers.
-                if release == "3.9.2" { Ok(()) } else { leave_registration(context, cluster) }
-            });
-        case.only_in_all()
+        TestCase::standalone(CaseTag::Kafka, format!("kafka/rebalance/{release}"), spec.nodes(), move |context| {
+            let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
+            drain(context, cluster)?;
+            restore_broker(context, cluster)?;
+            rebalance(context, cluster)?;
+            unregister_running_broker(context, cluster)?;
+            // Kafka 3.9 does not list fenced brokers.
+            if release == "3.9.2" { Ok(()) } else { leave_registration(context, cluster) }
+        })
     };
     let spec = ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2);
     let short = TestCase::standalone(CaseTag::Kafka, "kafka/move-replicas", spec.nodes(), move |context| {

@@ -50,7 +50,7 @@ impl ProgressSample {
 }
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::benchmark("bench/drain", run).only_on_request()]
+    vec![TestCase::benchmark("bench/drain", run)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

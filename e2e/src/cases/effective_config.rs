@@ -43,8 +43,8 @@ const PROPERTIES: &str = r#"properties:
 
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/overrides", 4, overrides).only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/finalize", 3, finalize).only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/overrides", 4, overrides),
+        TestCase::standalone(CaseTag::Kafka, "kafka/effective-config/finalize", 3, finalize),
     ]
 }
 

@@ -25,7 +25,7 @@ const RECORDS: u32 = 100;
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/empty-disk/static", 4, static_quorum),
-        TestCase::standalone(CaseTag::Kafka, "kafka/empty-disk/dynamic", 4, dynamic).only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/empty-disk/dynamic", 4, dynamic),
     ]
 }
 

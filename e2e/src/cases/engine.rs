@@ -28,7 +28,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/engine/{release}"), 3, move |context| run(context, release))
     };
-    vec![case("3.9.2").only_in_all(), case("4.4.0"), case("4.3.1").only_in_all()]
+    vec![case("3.9.2"), case("4.4.0"), case("4.3.1")]
 }
 
 fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {

@@ -24,8 +24,8 @@ const NODES: [(&str, u32, u16); 2] = [("demo-0", 0, 9093), ("broker-0", 10, 9091
 
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf", 3, run).only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf/next-ca", 3, with_next_ca).only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf", 3, run),
+        TestCase::standalone(CaseTag::Kafka, "kafka/expired-leaf/next-ca", 3, with_next_ca),
     ]
 }
 

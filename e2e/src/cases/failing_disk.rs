@@ -26,8 +26,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/failing-disk", 2, run)
             .needs([Prerequisite::Root])
-            .needs_programs(&[apt::MKFS])
-            .only_in_all(),
+            .needs_programs(&[apt::MKFS]),
     ]
 }
 

@@ -39,13 +39,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
         (&combined, "slow-start", slow_start),
     ];
     let mut cases = Vec::new();
-    let in_suite = |case: TestCase, spec: &ClusterSpec| if *spec == combined { case } else { case.only_in_all() };
     for spec in [&dedicated, &combined] {
         let (name, own_spec) = (format!("kafka/sick-nodes/young-cluster/{spec}"), spec.clone());
         let case = TestCase::standalone(CaseTag::Kafka, name, spec.nodes() + 1, move |context| {
             starting_cluster(context, &own_spec)
         });
-        cases.push(in_suite(case, spec));
+        cases.push(case);
     }
     for (spec, name, scenario) in scenarios {
         let (case_name, own_spec) = (format!("kafka/sick-nodes/{name}/{spec}"), spec.clone());
@@ -55,7 +54,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
             scenario(&mut test)?;
             test.agents.verify_others_unaffected(from)
         });
-        cases.push(in_suite(case, spec));
+        cases.push(case);
     }
     cases
 }

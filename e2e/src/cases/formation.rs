@@ -18,15 +18,15 @@ const TOPIC: &str = "formation";
 const RECORDS: u32 = 100;
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    let default = ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi);
     let all = [
+        ClusterSpec::new("3.9.2", Dedicated).reload(AdminApi),
         ClusterSpec::new("3.7.2", Dedicated),
         ClusterSpec::new("4.1.2", Dedicated).quorum(Dynamic),
         ClusterSpec::new("4.3.1", Combined).quorum(Dynamic),
         ClusterSpec::new("4.4.0", Combined).quorum(Dynamic),
     ];
     let case = |spec: ClusterSpec| TestCase::shared(format!("kafka/formation/{spec}"), spec, run);
-    [case(default)].into_iter().chain(all.map(case).map(TestCase::only_in_all)).collect()
+    all.map(case).into()
 }
 
 fn run(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {

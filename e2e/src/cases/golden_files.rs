@@ -12,8 +12,7 @@ use crate::testbed::{RELEASES, release};
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = |kind: &str, release: &'static str, compare: fn(&CaseContext<'_>, &str) -> Result<()>| {
         let name = format!("java/{kind}/{release}");
-        let case = TestCase::standalone(CaseTag::Java, name, 1, move |context| compare(context, release));
-        if release == "4.4.0" { case } else { case.only_in_all() }
+        TestCase::standalone(CaseTag::Java, name, 1, move |context| compare(context, release))
     };
     let files = RELEASES
         .map(|release| case("golden-files", release, compare).needs([Prerequisite::Jdk(storage_tool::GOLDEN_JAVA)]));

@@ -23,7 +23,7 @@ const JAVA_PROGRAMS: [&str; 4] = ["java", "javac", "jar", "mvn"];
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Kafka, "install/outside-checkout", 4, run);
-    vec![case.needs_programs(&[apt::GIT]).exclusive(CARGO).only_in_all()]
+    vec![case.needs_programs(&[apt::GIT]).exclusive(CARGO)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -30,8 +30,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "harness/interrupted", WHOLE_MACHINE, run)
             .needs(machine::for_pods(KubernetesRelease::V1_34))
-            .exclusive(CARGO)
-            .only_in_all(),
+            .exclusive(CARGO),
     ]
 }
 

@@ -25,8 +25,8 @@ pub(crate) fn cases() -> Vec<TestCase> {
     };
     vec![
         case(ClusterSpec::new("4.4.0", NodeLayout::Combined)),
-        case(ClusterSpec::new("3.9.2", NodeLayout::Combined)).only_in_all(),
-        case(ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2).reload(ReloadFlag::AdminApi)).only_in_all(),
+        case(ClusterSpec::new("3.9.2", NodeLayout::Combined)),
+        case(ClusterSpec::new("4.4.0", NodeLayout::Dedicated).replicas(2).reload(ReloadFlag::AdminApi)),
     ]
 }
 

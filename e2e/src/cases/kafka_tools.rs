@@ -42,7 +42,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/tools/{release}"), 2, move |context| run(context, release))
     };
-    vec![case("4.4.0").only_in_all(), case("3.9.2").only_in_all()]
+    vec![case("4.4.0"), case("3.9.2")]
 }
 
 fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {

@@ -30,11 +30,9 @@ const LOGIN_VARIABLE: &str = "KAFKA_LISTENER_NAME_LOGIN_PLAIN_SASL_JAAS_CONFIG";
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/scram/4.4.0-static", 2, |context| scram(context, "4.4.0", false)),
-        TestCase::standalone(CaseTag::Kafka, "kafka/scram/3.9.2-dynamic", 2, |context| scram(context, "3.9.2", true))
-            .only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/scram/3.9.2-dynamic", 2, |context| scram(context, "3.9.2", true)),
         TestCase::standalone(CaseTag::Kafka, "kafka/secrets/4.4.0", 2, |context| secrets(context, "4.4.0")),
-        TestCase::standalone(CaseTag::Kafka, "kafka/secrets/3.9.2", 2, |context| secrets(context, "3.9.2"))
-            .only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/secrets/3.9.2", 2, |context| secrets(context, "3.9.2")),
     ]
 }
 

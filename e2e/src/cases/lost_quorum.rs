@@ -14,7 +14,7 @@ const TOPIC: &str = "orders";
 const RECORDS: u32 = 100;
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/lost-quorum", 4, lost_quorum).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/lost-quorum", 4, lost_quorum)]
 }
 
 fn lost_quorum(context: &CaseContext<'_>) -> Result<()> {

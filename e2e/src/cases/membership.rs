@@ -34,8 +34,7 @@ const MANUAL: &str = "membership: {controllers: manual}\n";
 const CONDITIONS_UNDER_LOAD: &[&str] = &["SuperUsersFromOtherCa"];
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    let long = [case("4.4.0"), case("3.9.2"), dedicated(), migration()].map(TestCase::only_in_all);
-    long.into_iter().chain([new_disk()]).collect()
+    vec![case("4.4.0"), case("3.9.2"), dedicated(), migration(), new_disk()]
 }
 
 /// The shortest change of the voters: the agents remove one voter and add one, and need not wait for other agents.

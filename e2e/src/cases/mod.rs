@@ -57,6 +57,7 @@ pub(crate) mod watching_benchmark;
 pub(crate) mod engine_benchmark;
 pub(crate) mod drain_benchmark;
 pub(crate) mod interruption;
+pub(crate) mod suites;
 
 use crate::harness::case::{TestCase, WHOLE_MACHINE};
 

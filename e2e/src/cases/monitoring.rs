@@ -76,7 +76,7 @@ fn twelve_years(context: &CaseContext<'_>) -> Result<()> {
 
 /// Runs the tests of `tests/it` whose names contain `filter`. They write files to the target folder.
 pub(crate) fn run_tests(context: &CaseContext<'_>, filter: &str) -> Result<()> {
-    context.run(&mut cargo(&["test", "--test", "it", filter]))
+    context.run(&mut cargo(&["test", "--workspace", "--test", "it", filter]))
 }
 
 /// The path of promtool. It is extracted from Debian's package, because an installation of the package would start a

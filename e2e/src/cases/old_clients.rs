@@ -17,7 +17,7 @@ const RELEASES: [&str; 2] = ["2.8.2", "3.1.2"];
 const ENGINE: &str = "ssl.engine.factory.class=dev.kraftlet.ssl.FileSslEngineFactory\n";
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Java, "java/old-clients", 1, run).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Java, "java/old-clients", 1, run)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

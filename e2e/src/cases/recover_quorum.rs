@@ -67,7 +67,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
                 NodeLayout::Dedicated => dedicated(&mut case, quorum),
             }
         };
-        cases.push(TestCase::standalone(CaseTag::Kafka, name, 5, body).only_in_all());
+        cases.push(TestCase::standalone(CaseTag::Kafka, name, 5, body));
     }
     cases.push(TestCase::standalone(CaseTag::Kafka, "kafka/recover-quorum/once", 5, |context| {
         lose_majority(&mut LostQuorum::start(context, "4.4.0", NodeLayout::Combined, QuorumType::Dynamic)?)

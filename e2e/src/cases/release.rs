@@ -85,7 +85,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     let case = TestCase::standalone(CaseTag::Source, "source/release-steps", WHOLE_MACHINE, run);
     let case = case.needs([GO, ZIG, Prerequisite::Conda(HELM.environment())]);
     let case = case.needs_programs(&[apt::PYTHON, apt::MAVEN, apt::GCC_ARM64, apt::QEMU_ARM64]);
-    vec![case.exclusive(RELEASE_BUILD).only_on_request()]
+    vec![case.exclusive(RELEASE_BUILD)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -22,8 +22,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         }),
         TestCase::standalone(CaseTag::Kafka, "kafka/reload/dedicated-3.9.2-dynamic", 4, |context| {
             dedicated(context, "3.9.2", true)
-        })
-        .only_in_all(),
+        }),
     ]
 }
 

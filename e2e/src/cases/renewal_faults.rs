@@ -25,7 +25,7 @@ const KILLED_AFTER_MS: [u64; 8] = [0, 20, 50, 100, 200, 400, 800, 1600];
 
 /// One case, which tests all faults on one node.
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/renewal-faults", 2, run).needs([Prerequisite::Root]).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/renewal-faults", 2, run).needs([Prerequisite::Root])]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -21,9 +21,9 @@ pub(crate) fn cases() -> Vec<TestCase> {
     let soak = TestCase { name: "kafka/soak".to_owned(), ..case(ClusterSpec::new("4.4.0", Combined), 60) };
     vec![
         case(ClusterSpec::new("3.9.2", Combined), 4),
-        case(ClusterSpec::new("4.4.0", Dedicated).quorum(Dynamic), 4).only_in_all(),
-        case(ClusterSpec::new("4.4.0", Combined).reload(ReloadFlag::AdminApi), 4).only_in_all(),
-        soak.only_on_request(),
+        case(ClusterSpec::new("4.4.0", Dedicated).quorum(Dynamic), 4),
+        case(ClusterSpec::new("4.4.0", Combined).reload(ReloadFlag::AdminApi), 4),
+        soak,
     ]
 }
 

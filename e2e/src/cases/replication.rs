@@ -38,7 +38,7 @@ const EARLIER_COMMIT: &str = "5609f74";
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
         let name = format!("kafka/replication/{release}");
-        TestCase::standalone(CaseTag::Kafka, name, 3, move |context| run(context, release)).only_in_all()
+        TestCase::standalone(CaseTag::Kafka, name, 3, move |context| run(context, release))
     };
     vec![case("4.4.0"), case("3.7.2")]
 }

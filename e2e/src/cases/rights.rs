@@ -29,10 +29,9 @@ const ORACLE: &str = "add='kafka acls --add --allow-principal User:oracle'
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/4.4.0", 2, |context| one_node(context, "4.4.0")),
-        TestCase::standalone(CaseTag::Kafka, "kafka/rights/3.9.2", 2, |context| one_node(context, "3.9.2"))
-            .only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/rights/older-settings", 4, older_settings).only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/rights/thousand", 2, thousand).only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/rights/3.9.2", 2, |context| one_node(context, "3.9.2")),
+        TestCase::standalone(CaseTag::Kafka, "kafka/rights/older-settings", 4, older_settings),
+        TestCase::standalone(CaseTag::Kafka, "kafka/rights/thousand", 2, thousand),
     ]
 }
 

@@ -22,19 +22,17 @@ pub(crate) fn build_cases() -> Vec<TestCase> {
             context.run_in_background(script(context, "kubernetes/build.sh").arg("kubernetes"))
         })
         .needs([GO])
-        .exclusive(KUBERNETES_BUILD)
-        .only_in_all(),
+        .exclusive(KUBERNETES_BUILD),
         // It has its own target folder, so it does not block the tests.
         // The weight leaves capacity for the tests and one cluster of `kafka/renewals`.
         TestCase::standalone(CaseTag::Build, "build/release-binary-in-empty-root", 7, release_binary)
             .needs([Prerequisite::Root])
             .needs_programs(&[apt::PYTHON])
-            .exclusive(RELEASE_BUILD)
-            .only_in_all(),
+            .exclusive(RELEASE_BUILD),
     ]
 }
 
-/// Cases that take too long for the default run.
+/// Cases that compile for minutes.
 pub(crate) fn long_cases() -> Vec<TestCase> {
     vec![
         TestCase::background(CaseTag::Build, "build/benchmarks", |context| {
@@ -51,14 +49,13 @@ pub(crate) fn long_cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, "source/fuzzing", WHOLE_MACHINE, |context| {
             context.run(script(context, "fuzz.sh").args(["--seconds", "10"]))
         })
-        .exclusive(CARGO)
-        .only_in_all(),
+        .exclusive(CARGO),
     ]
 }
 
 pub(crate) fn bare_machine_cases() -> Vec<TestCase> {
     let run = |context: &CaseContext<'_>| context.run(script(context, "bare-machine.sh").arg("--brief"));
-    let case = TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run).only_in_all();
+    let case = TestCase::standalone(CaseTag::Source, "source/bare-machine", 6, run);
     vec![case.needs([Prerequisite::Root]).needs_programs(&[apt::GIT, apt::DEBOOTSTRAP])]
 }
 

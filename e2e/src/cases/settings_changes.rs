@@ -41,9 +41,9 @@ const RECORDS: u32 = 100;
 
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/one-node", 2, one_node).only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/stages", 4, stages).only_in_all(),
-        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/refused", 4, refused).only_in_all(),
+        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/one-node", 2, one_node),
+        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/stages", 4, stages),
+        TestCase::standalone(CaseTag::Kafka, "kafka/settings-changes/refused", 4, refused),
     ]
 }
 

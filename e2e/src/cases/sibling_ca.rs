@@ -40,7 +40,7 @@ reload: engine
 "#;
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/sibling-ca", 2, run).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/sibling-ca", 2, run)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

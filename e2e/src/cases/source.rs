@@ -18,13 +18,22 @@ const COMPILATION_WEIGHT: u32 = 4;
 /// The first build downloads the plugins, and Maven 3.8 does not lock its local repository.
 const ENGINE_BUILD: &str = "engine build";
 
+/// Without root they need a user namespace, which Ubuntu 24.04 and most containers forbid.
+const TESTS_WITH_MOUNTS: &str = "storage::machine::";
+
 /// In the order of importance for a contributor.
 pub(crate) fn cases() -> Vec<TestCase> {
     let cargo_case = |name: &'static str, body: fn(&CaseContext<'_>) -> Result<()>| {
         TestCase::standalone(CaseTag::Source, name, COMPILATION_WEIGHT, body).exclusive(CARGO)
     };
     let mut cases = vec![
-        cargo_case("source/tests", cargo_tests).needs([Prerequisite::Java]).needs_programs(&[apt::STRACE]),
+        cargo_case("source/tests", cargo_tests).needs([Prerequisite::Java]),
+        cargo_case("source/tests-with-privileges", |context| {
+            context.run(&mut cargo(&["test", "--workspace", "--test", "it", TESTS_WITH_MOUNTS]))?;
+            context.run(&mut cargo(&["test", "--workspace", "--test", "kill"]))
+        })
+        .needs([Prerequisite::Root])
+        .needs_programs(&[apt::STRACE]),
         cargo_case("source/lints", |context| {
             context.run(cargo(&["clippy", "--workspace", "--all-targets"]).args(["--", "-D", "warnings"]))?;
             // With `--examples`, the dependencies have the same features as for clippy.
@@ -51,12 +60,14 @@ pub(crate) fn cases() -> Vec<TestCase> {
 
 /// The end of cargo's output is about the last program, so the error also quotes the panics of the earlier ones.
 fn cargo_tests(context: &CaseContext<'_>) -> Result<()> {
-    context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast"])).with_context(|| {
-        let log = fs::read_to_string(&context.log_path).unwrap_or_default();
-        let with_next_line = log.lines().zip(log.lines().skip(1));
-        let panics = with_next_line.filter(|(line, _)| line.contains(" panicked at "));
-        String::from_iter(panics.take(20).map(|(place, message)| format!("{place} {message:.300}\n")))
-    })
+    context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast", "--", "--skip", TESTS_WITH_MOUNTS])).with_context(
+        || {
+            let log = fs::read_to_string(&context.log_path).unwrap_or_default();
+            let with_next_line = log.lines().zip(log.lines().skip(1));
+            let panics = with_next_line.filter(|(line, _)| line.contains(" panicked at "));
+            String::from_iter(panics.take(20).map(|(place, message)| format!("{place} {message:.300}\n")))
+        },
+    )
 }
 
 /// Runs the engine's tests on a JDK, and builds the jar with it.
@@ -77,7 +88,7 @@ fn shell_scripts(context: &CaseContext<'_>) -> Result<()> {
     context.run(Command::new("shellcheck").current_dir(repository()).arg("-x").args(scripts.lines()))
 }
 
-/// `go vet` compiles the dependencies, so it checks only the programs that the default run builds anyway.
+/// `go vet` compiles the dependencies, so it checks only the two programs that apply commits.
 fn go_programs(context: &CaseContext<'_>) -> Result<()> {
     let folder = repository().join("e2e/kubernetes");
     let difference = output_of(Command::new("gofmt").arg("-d").arg(&folder))?;

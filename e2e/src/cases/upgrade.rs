@@ -39,9 +39,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         let name = format!("kafka/upgrade/removed-controller/{from}-{to}");
         TestCase::standalone(CaseTag::Kafka, name, 3, move |context| removed_controller(context, from, to))
     };
-    [case, blocked("4.3.1", "4.4.0"), blocked("3.7.2", "3.9.2"), blocked("3.9.2", "4.4.0")]
-        .map(TestCase::only_in_all)
-        .into()
+    [case, blocked("4.3.1", "4.4.0"), blocked("3.7.2", "3.9.2"), blocked("3.9.2", "4.4.0")].into()
 }
 
 /// A second controller registers with the old release and is removed. Kafka must reject the upgrade until `--unblock`.

@@ -23,7 +23,7 @@ const POD: &str = "demo-0";
 const FILE_DESCRIPTORS: &str = "85";
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::standalone(CaseTag::Kafka, "kafka/why-ended", 2, run).only_in_all()]
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/why-ended", 2, run)]
 }
 
 fn run(context: &CaseContext<'_>) -> Result<()> {

@@ -18,7 +18,7 @@ pub const CARGO: &str = "cargo";
 pub const RELEASE_BUILD: &str = "release build";
 pub const KUBERNETES_BUILD: &str = "kubernetes build";
 
-/// What a case tests. `--list` prints it in lower case.
+/// What a case tests. Its result shows it in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseTag {
     /// The source code: format, lints, and tests without a cluster.
@@ -36,10 +36,15 @@ pub enum CaseTag {
 /// The runs that include a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseSuite {
-    /// Every run.
+    /// The run without options.
     Default,
-    /// Runs with `--all`.
-    All,
+    Gate,
+    /// `--functional` includes the two suites above as well.
+    Functional,
+    /// `--functional` together with `--full-size`.
+    FullSize,
+    Benchmarks,
+    Packaging,
     /// Only runs that select the case by name, because it takes longer than all others together.
     OnRequest,
 }
@@ -62,7 +67,6 @@ pub struct TestCase {
     /// Unique, with slashes, as in `kafka/renewals/4.4.0-combined-static-engine`.
     pub name: String,
     pub tag: CaseTag,
-    pub suite: CaseSuite,
     /// The load on the machine, in units of one Kafka node's JVM. See [`crate::harness::scheduler::MachineCapacity`].
     pub weight: u32,
     /// Cases with a resource in common never run at the same time.
@@ -73,7 +77,7 @@ pub struct TestCase {
 }
 
 impl TestCase {
-    /// A case of the default suite that starts its own processes.
+    /// A case that starts its own processes.
     pub fn standalone(
         tag: CaseTag,
         name: impl Into<String>,
@@ -85,11 +89,10 @@ impl TestCase {
             CaseTag::Source | CaseTag::Build => Vec::new(),
             CaseTag::Java | CaseTag::Kafka | CaseTag::Kubernetes | CaseTag::Bench => machine::KAFKA.to_vec(),
         };
-        let suite = CaseSuite::Default;
-        Self { name: name.into(), tag, suite, weight, exclusive: Vec::new(), prerequisites, body }
+        Self { name: name.into(), tag, weight, exclusive: Vec::new(), prerequisites, body }
     }
 
-    /// A case of the default suite that uses a shared cluster and leaves it unchanged.
+    /// A case that uses a shared cluster and leaves it unchanged.
     pub fn shared(
         name: impl Into<String>,
         spec: ClusterSpec,
@@ -101,7 +104,7 @@ impl TestCase {
         Self { body, ..Self::standalone(CaseTag::Kafka, name, weight, |_| Ok(())) }
     }
 
-    /// A case of the default suite on Kubernetes.
+    /// A case on Kubernetes.
     pub fn on_kubernetes(
         name: impl Into<String>,
         weight: u32,
@@ -114,23 +117,23 @@ impl TestCase {
         if setup.release.is_built() { case.exclusive(KUBERNETES_BUILD) } else { case }
     }
 
-    /// A case of `--all` that only compiles and computes. It uses [`CaseContext::run_in_background`], so it
+    /// A case that only compiles and computes. It uses [`CaseContext::run_in_background`], so it
     /// needs no capacity.
     pub fn background(tag: CaseTag, name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
-        Self::standalone(tag, name, 0, body).exclusive(CARGO).only_in_all()
+        Self::standalone(tag, name, 0, body).exclusive(CARGO)
     }
 
-    /// A case of `--all` that has the machine for itself. Its resource excludes the cases in the background.
+    /// A case that has the machine for itself. Its resource excludes the cases in the background.
     pub fn benchmark(name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
-        Self::standalone(CaseTag::Bench, name, WHOLE_MACHINE, body).exclusive(CARGO).only_in_all()
+        Self::standalone(CaseTag::Bench, name, WHOLE_MACHINE, body).exclusive(CARGO)
     }
 
-    pub fn only_in_all(self) -> Self {
-        Self { suite: CaseSuite::All, ..self }
-    }
-
-    pub fn only_on_request(self) -> Self {
-        Self { suite: CaseSuite::OnRequest, ..self }
+    /// It is equal for the cases that share a cluster.
+    pub fn cluster_name(&self) -> String {
+        match &self.body {
+            CaseBody::Standalone(_) | CaseBody::Kubernetes(..) => self.name.clone(),
+            CaseBody::Shared(spec, _) => format!("{spec:?}"),
+        }
     }
 
     pub fn needs(mut self, prerequisites: impl IntoIterator<Item = Prerequisite>) -> Self {

@@ -1,6 +1,7 @@
 //! Definition, selection, scheduling and reports of the test cases.
 
 pub mod case;
+pub mod grouping;
 pub mod options;
 pub mod passed;
 pub mod shared;

@@ -1,51 +1,61 @@
-//! Runs the selected cases. libtest-mimic lists them and prints the results, the scheduler starts them.
+//! Runs the selected cases. libtest-mimic prints the results, the scheduler starts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use anyhow::Result;
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use crate::cluster::spec::ClusterSpec;
 use crate::cluster::{TestCluster, training};
 use crate::harness::case::{CaseBody, CaseContext, TestCase};
 use crate::harness::options::RunOptions;
-use crate::harness::passed::PassedCases;
+use crate::harness::passed::{PassedCases, RunInputs};
 use crate::harness::report::CaseOutcome;
 use crate::harness::scheduler::{MachineCapacity, ScheduledJob};
 use crate::harness::shared::SharedCluster;
-use crate::harness::{report, scheduler};
-use crate::kubernetes::{BuildProfile, KubernetesCluster, KubernetesSetup};
+use crate::harness::{grouping, report, scheduler};
+use crate::kubernetes::KubernetesCluster;
 use crate::machine;
 use crate::testbed::Testbed;
 
-/// Prints the names of the cases, with their tags.
-pub fn list(cases: &[TestCase]) {
-    let (trials, _) = trials(cases, &BTreeSet::new(), &BTreeMap::new());
-    let _ = libtest_mimic::run(&Arguments { list: true, ..Arguments::default() }, trials);
+type TrialResult = Result<Completion, Failed>;
+
+/// Prints the names of the cases, each with its last pass.
+pub fn list(cases: &[TestCase], passed: &PassedCases) {
+    let width = cases.iter().map(|case| case.name.len()).max().unwrap_or_default();
+    println!("{:width$}  LAST PASS", "CASE");
+    for case in cases {
+        let pass = passed.last(&case.name).map_or_else(|| "none".to_owned(), ToString::to_string);
+        println!("{:width$}  {pass}", case.name);
+    }
 }
 
 /// Runs the cases whose prerequisites are met, and returns the exit code. With `CI=true`, the other cases fail.
-pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> Result<u8> {
-    let testbed = Testbed::new(run_folder, training::train)?;
-    let passed = PassedCases::of_tree(&testbed.cache);
-    // Outside a git checkout there is no tree hash, so a run cannot be resumed.
-    let passed = if options.resume { Some(passed?) } else { passed.ok() };
-    // A pass with another binary does not count for a later run.
-    let passed = passed.filter(|_| !options.dev_binary);
-    let passed_before = passed.as_ref().filter(|_| options.resume).map(PassedCases::read).unwrap_or_default();
+pub fn run(options: &RunOptions, cases: Vec<TestCase>, passed: &PassedCases, run_folder: PathBuf) -> Result<u8> {
+    let mut testbed = Testbed::new(run_folder, training::train)?;
+    testbed.profile = options.profile();
+    testbed.is_full_size = options.full_size;
+
+    // Outside a git checkout there is no commit, so no pass is recorded, and a run cannot be resumed.
+    let inputs = RunInputs::observe(options);
+    let inputs = if options.resume { Some(inputs?) } else { inputs.ok() };
+    let is_done = |name: &str| options.resume && passed.last(name).map(|pass| &pass.inputs) == inputs.as_ref();
+
     let advice = |case: &TestCase| Some((case.name.clone(), machine::advice(&testbed.cache, &case.prerequisites)?));
     let skipped: BTreeMap<String, String> = cases.iter().filter_map(advice).collect();
     eprint!("{}", report::skipped(&skipped));
+
     // Builds the programs first, because some cases lock cargo's target folder for minutes. An error is ignored here:
     // each case that needs the programs reports it.
     let _ = testbed.programs();
-    let (trials, senders) = trials(&cases, &passed_before, &skipped);
+
+    let (trials, senders) = trials(&cases, is_done, &skipped);
     let remaining: Vec<TestCase> = cases.into_iter().filter(|case| senders.contains_key(&case.name)).collect();
     let progress = RunProgress {
         total: remaining.len(),
@@ -54,12 +64,14 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> R
         reports: String::new(),
         started_at: Instant::now(),
     };
-    let run = TestRun { options, testbed: &testbed, passed, senders, progress: Mutex::new(progress) };
+    let run = TestRun { options, testbed: &testbed, passed, inputs, senders, progress: Mutex::new(progress) };
+
     let arguments = Arguments { test_threads: Some(trials.len()), ..Arguments::default() };
     let conclusion = thread::scope(|scope| {
-        scope.spawn(|| scheduler::run(run.jobs(remaining), MachineCapacity::of_machine(), scheduler::has_spare_cpu));
+        scope.spawn(|| run.run_all(remaining));
         libtest_mimic::run(&arguments, trials)
     });
+
     let progress = run.progress.lock().unwrap_or_else(PoisonError::into_inner);
     println!("{}{}{}", report::table(&progress.outcomes), progress.reports, report::skipped(&skipped));
     println!("{} passed, {} failed, {} skipped", conclusion.num_passed, conclusion.num_failed, conclusion.num_ignored);
@@ -70,9 +82,9 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, run_folder: PathBuf) -> R
 /// before succeeds at once. `skipped` has the advice for each case whose prerequisites are not met.
 fn trials(
     cases: &[TestCase],
-    passed: &BTreeSet<String>,
+    is_done: impl Fn(&str) -> bool,
     skipped: &BTreeMap<String, String>,
-) -> (Vec<Trial>, BTreeMap<String, Sender<CaseOutcome>>) {
+) -> (Vec<Trial>, BTreeMap<String, Sender<TrialResult>>) {
     // A CI system reads only the exit code, so a skipped case would count as passed there.
     let may_skip = !std::env::var("CI").is_ok_and(|value| value == "true");
     let mut senders = BTreeMap::new();
@@ -81,55 +93,45 @@ fn trials(
         let trial = if let Some(advice) = skipped.get(&case.name) {
             let failure = format!("with CI=true, no case may be skipped; {advice}");
             Trial::test(&case.name, move || Err(failure.into())).with_ignored_flag(may_skip)
-        } else if passed.contains(&case.name) {
+        } else if is_done(&case.name) {
             Trial::test(&case.name, || Ok(()))
         } else {
             let (sender, receiver) = channel();
             senders.insert(case.name.clone(), sender);
-            Trial::test(&case.name, move || wait_for_result(&receiver))
+            Trial::ignorable_test(&case.name, move || wait_for_result(&receiver))
         };
         trials.push(trial.with_kind(format!("{:?}", case.tag).to_lowercase()));
     }
     (trials, senders)
 }
 
-fn wait_for_result(receiver: &Receiver<CaseOutcome>) -> Result<(), Failed> {
-    match receiver.recv() {
-        Ok(CaseOutcome { failure: None, .. }) => Ok(()),
-        Ok(CaseOutcome { failure: Some(failure), .. }) => Err(Failed::from(failure)),
-        Err(_) => Err(Failed::from("the run ended before the case was finished")),
-    }
+fn wait_for_result(receiver: &Receiver<TrialResult>) -> TrialResult {
+    receiver.recv().unwrap_or_else(|_| Err(Failed::from("the run ended before the case was finished")))
 }
 
 struct TestRun<'a> {
     options: &'a RunOptions,
     testbed: &'a Testbed,
-    passed: Option<PassedCases>,
-    senders: BTreeMap<String, Sender<CaseOutcome>>,
+    passed: &'a PassedCases,
+    inputs: Option<RunInputs>,
+    senders: BTreeMap<String, Sender<TrialResult>>,
     progress: Mutex<RunProgress>,
 }
 
-impl<'a> TestRun<'a> {
-    /// Cases that share a cluster form one job, every other case is its own job. The order is kept.
-    fn jobs(&'a self, cases: Vec<TestCase>) -> Vec<ScheduledJob<'a>> {
-        let mut groups: Vec<(Option<ClusterSpec>, Vec<TestCase>)> = Vec::new();
-        for case in cases {
-            let spec = match &case.body {
-                CaseBody::Standalone(_) | CaseBody::Kubernetes(..) => None,
-                CaseBody::Shared(spec, _) => Some(spec.clone()),
-            };
-            let group = groups.iter_mut().find(|(other, _)| spec.is_some() && *other == spec);
-            match group {
-                Some((_, group)) => group.push(case),
-                None => groups.push((spec, vec![case])),
-            }
-        }
-        let jobs = groups.into_iter().map(|(_, cases)| ScheduledJob {
+impl TestRun<'_> {
+    fn run_all(&self, cases: Vec<TestCase>) {
+        let jobs = grouping::by_cluster(cases).into_iter().map(|cases| ScheduledJob {
             weight: cases.iter().map(|case| case.weight).max().unwrap_or_default(),
             exclusive: cases.iter().flat_map(|case| case.exclusive.clone()).collect(),
             run: Box::new(move || self.run_group(&cases)),
         });
-        jobs.collect()
+        let closes_at = self.options.stalest.map(|minutes| Instant::now() + Duration::from_mins(minutes));
+        scheduler::run(jobs.collect(), MachineCapacity::of_machine(), closes_at, scheduler::has_spare_cpu);
+
+        // A trial reads only its first result, so this reaches the cases that have not started.
+        for sender in self.senders.values() {
+            let _ = sender.send(Ok(Completion::ignored_with("the time is over")));
+        }
     }
 
     fn run_group(&self, cases: &[TestCase]) {
@@ -147,8 +149,8 @@ impl<'a> TestRun<'a> {
 
     fn end(&self, outcome: CaseOutcome) {
         if outcome.failure.is_none()
-            && let Some(passed) = &self.passed
-            && let Err(error) = passed.add(&outcome.name)
+            && let Some(inputs) = &self.inputs
+            && let Err(error) = self.passed.add(&outcome.name, inputs, outcome.took)
         {
             eprintln!("{error:#}");
         }
@@ -156,7 +158,7 @@ impl<'a> TestRun<'a> {
         eprintln!("{line}");
         if let Some(sender) = self.senders.get(&outcome.name) {
             // The receiver exists as long as the run lasts.
-            let _ = sender.send(outcome);
+            let _ = sender.send(outcome.failure.map_or(Ok(Completion::Completed), |failure| Err(failure.into())));
         }
     }
 
@@ -168,10 +170,7 @@ impl<'a> TestRun<'a> {
         let result = catch_unwind(AssertUnwindSafe(|| match &case.body {
             CaseBody::Standalone(body) => body(&context),
             CaseBody::Shared(spec, body) => self.run_shared(&context, spec, shared, body),
-            CaseBody::Kubernetes(setup, body) => {
-                let profile = if self.options.dev_binary { BuildProfile::Dev } else { setup.profile };
-                body(&context, &mut KubernetesCluster::start(&context, KubernetesSetup { profile, ..*setup })?)
-            }
+            CaseBody::Kubernetes(setup, body) => body(&context, &mut KubernetesCluster::start(&context, *setup)?),
         }));
         let result = result.unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_message(&*panic))));
         let report = context.take_report();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::thread::ScopedJoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use crate::wait;
@@ -62,12 +62,17 @@ const LOAD_SAMPLES: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs all jobs in order. If a job does not fit yet, a few later jobs that fit can start before it. While a job runs,
-/// another one starts only after `has_spare_cpu` has returned true; it takes time to measure.
-pub fn run(jobs: Vec<ScheduledJob<'_>>, capacity: MachineCapacity, mut has_spare_cpu: impl FnMut() -> bool) {
+/// another one starts only after `has_spare_cpu` has returned true; it takes time to measure. No job starts from `closes_at` on.
+pub fn run(
+    jobs: Vec<ScheduledJob<'_>>,
+    capacity: MachineCapacity,
+    closes_at: Option<Instant>,
+    mut has_spare_cpu: impl FnMut() -> bool,
+) {
     let mut state = SchedulerState { waiting: jobs, overtaken: 0, free: capacity.0, resources_in_use: BTreeSet::new() };
     thread::scope(|scope| {
         let mut running: Vec<(ScopedJoinHandle<'_, ()>, u32, BTreeSet<&'static str>)> = Vec::new();
-        while !state.waiting.is_empty() {
+        while !state.waiting.is_empty() && closes_at.is_none_or(|end| Instant::now() < end) {
             let has_spare_cpu = running.is_empty() || has_spare_cpu();
             for (_, weight, exclusive) in running.extract_if(.., |(thread, ..)| thread.is_finished()) {
                 state.release(weight.min(capacity.0), &exclusive);
@@ -183,7 +188,7 @@ mod tests {
             });
             ScheduledJob { weight: *weight, exclusive: exclusive.into_iter().collect(), run }
         });
-        run(jobs.collect(), MachineCapacity(capacity), || is_idle);
+        run(jobs.collect(), MachineCapacity(capacity), None, || is_idle);
         assert_eq!(done.load(Ordering::SeqCst) as usize, weights.len());
         assert!(max.load(Ordering::SeqCst) <= max_weight, "{weights:?}: {max:?} at the same time");
     }
@@ -229,6 +234,14 @@ mod tests {
         assert_eq!(cores_and_runnable(""), (0, 0));
         assert_eq!(unused_percent("cpu  10 10 10 10\ncpu0 1 1", "cpu  110 60 50 20\ncpu0 9 9"), 30);
         assert_eq!(unused_percent("", ""), 0);
+    }
+
+    #[test]
+    fn no_job_starts_when_the_time_is_over() {
+        let mut has_run = false;
+        let job = ScheduledJob { weight: 1, exclusive: BTreeSet::new(), run: Box::new(|| has_run = true) };
+        run(vec![job], MachineCapacity(1), Some(Instant::now()), || true);
+        assert!(!has_run);
     }
 
     #[test]

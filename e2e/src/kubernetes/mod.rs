@@ -30,6 +30,7 @@ use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{ProcessOutput, output_of, resident_kb, run_command_with_input, tail};
 use crate::repository;
 use crate::testbed::context::CaseContext;
+use crate::testbed::programs::BuildProfile;
 
 /// The namespace of webhook and signer.
 pub const SYSTEM_NAMESPACE: &str = "kraftlet-system";
@@ -46,19 +47,12 @@ pub struct MemoryUse {
     pub limit_mib: f64,
 }
 
-/// The cargo profile of the binary that the pods run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BuildProfile {
-    Dev,
-    /// The build takes minutes, also after a small change.
-    Release,
-}
-
 /// What distinguishes the clusters of the cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KubernetesSetup {
     pub release: KubernetesRelease,
-    pub profile: BuildProfile,
+    /// By default that of the run.
+    pub profile: Option<BuildProfile>,
     pub delays: KubernetesDelays,
 }
 
@@ -74,10 +68,13 @@ pub struct KubernetesCluster {
 impl KubernetesCluster {
     /// Builds binaries and images, and starts the cluster. kraftlet is not installed yet.
     pub fn start(context: &CaseContext<'_>, setup: KubernetesSetup) -> Result<Self> {
-        let (kraftlet, image) = match setup.profile {
-            BuildProfile::Dev => (context.testbed.programs()?.kraftlet.clone(), images::kraftlet_dev(context)?),
-            BuildProfile::Release => (context.testbed.release_binary()?, images::kraftlet_release(context)?),
+        let profile = setup.profile.unwrap_or(context.testbed.profile);
+        let kraftlet = context.testbed.binary(profile)?;
+        let image = match profile {
+            BuildProfile::Dev => images::kraftlet_dev(context)?,
+            BuildProfile::Release => images::kraftlet_release(context)?,
         };
+
         let node = KubernetesNode::start(context, setup.release, setup.delays)?;
         node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;

@@ -44,15 +44,15 @@ pub fn install(cache: &TestCache, release: u32) -> Result<()> {
     environment.install(cache)
 }
 
-/// The packages to install for [`for_kafka`] on a machine without micromamba.
+/// The packages to install for [`for_kafka`] on a machine without micromamba. They need root, so any JDK that is there will do.
 pub fn packages_for_kafka(cache: &TestCache) -> &'static [&'static str] {
     const PREFERRED: &str = "openjdk-21-jdk-headless";
-    if find(cache, KAFKA_JAVA).is_none() && apt::offers(PREFERRED) {
-        &[PREFERRED]
-    } else if for_kafka(cache).is_none() {
-        &["default-jdk-headless"]
-    } else {
+    if for_kafka(cache).is_some() {
         &[]
+    } else if apt::offers(PREFERRED) {
+        &[PREFERRED]
+    } else {
+        &["default-jdk-headless"]
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use anyhow::{Result, anyhow};
 
 use crate::cache::TestCache;
-use crate::testbed::programs::{Programs, build_release_binary};
+use crate::testbed::programs::{BuildProfile, Programs, build_release_binary};
 use crate::testbed::release::{ClassArchive, KafkaRelease};
 
 /// The releases that have golden files. The demo offers the same.
@@ -24,6 +24,10 @@ pub struct Testbed {
     pub cache: TestCache,
     /// Each case has its own folder below it.
     pub run_folder: PathBuf,
+    /// The binary for pods, and for the other cases that work with either.
+    pub profile: BuildProfile,
+    /// Whether random cases and benchmarks use all their seeds and rounds.
+    pub is_full_size: bool,
     train: ArchiveTraining,
     programs: OnceLock<Result<Programs, String>>,
     release_binary: OnceLock<Result<PathBuf, String>>,
@@ -42,6 +46,8 @@ impl Testbed {
         Ok(Self {
             cache: TestCache::of_user()?,
             run_folder,
+            profile: BuildProfile::Dev,
+            is_full_size: false,
             train,
             programs: OnceLock::new(),
             release_binary: OnceLock::new(),
@@ -61,6 +67,18 @@ impl Testbed {
     pub fn release_binary(&self) -> Result<PathBuf> {
         let path = self.release_binary.get_or_init(|| build_release_binary().map_err(|error| format!("{error:#}")));
         path.clone().map_err(|error| anyhow!("{error}"))
+    }
+
+    pub fn binary(&self, profile: BuildProfile) -> Result<PathBuf> {
+        match profile {
+            BuildProfile::Dev => Ok(self.programs()?.kraftlet.clone()),
+            BuildProfile::Release => self.release_binary(),
+        }
+    }
+
+    /// A number of seeds, rounds or minutes for this run.
+    pub fn size<T>(&self, usual: T, full: T) -> T {
+        if self.is_full_size { full } else { usual }
     }
 
     /// A release of Kafka, fetched and prepared by the first call. An error is returned by each call.

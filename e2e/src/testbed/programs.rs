@@ -9,6 +9,14 @@ use anyhow::{Context, Result};
 use crate::process::{BUILD_DEADLINE, output_of, output_within, run_with_log};
 use crate::repository;
 
+/// The cargo profile of a binary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BuildProfile {
+    Dev,
+    /// The build takes minutes, also after a small change.
+    Release,
+}
+
 /// The binary is a copy in the folder of the run, so that later builds do not change it.
 #[derive(Debug, Clone)]
 pub struct Programs {

@@ -5,14 +5,14 @@ use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::machine::KubernetesDelays;
 use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
-use kraftlet_e2e::kubernetes::{BuildProfile, KubernetesCluster, KubernetesSetup};
+use kraftlet_e2e::kubernetes::{KubernetesCluster, KubernetesSetup};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
 use crate::events::print_event;
 
 pub(crate) const SETUP: KubernetesSetup =
-    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev, delays: KubernetesDelays::Short };
+    KubernetesSetup { release: KubernetesRelease::V1_34, profile: None, delays: KubernetesDelays::Short };
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 

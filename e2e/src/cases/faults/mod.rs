@@ -33,8 +33,6 @@ const DEDICATED: ClusterSpec = ClusterSpec::new("4.4.0", NodeLayout::Dedicated).
 const CLUSTERS: [ClusterSpec; 4] =
     [COMBINED, DEDICATED, COMBINED.quorum(QuorumType::Static).replicas(5), DEDICATED.quorum(QuorumType::Static)];
 
-const MINUTES_FOR_EACH_SEED: u64 = 5;
-
 /// A node is killed during a revocation, and the stop of another one is requested. Then a link breaks during renewals.
 const FIXED_SEED: u64 = 15_320;
 const FIXED_EPISODES: usize = 2;
@@ -53,15 +51,16 @@ pub(crate) fn cases() -> Vec<TestCase> {
                 conclude(context, system, "script", &drive(context, system, |driver| script(context, system, driver))?)
             })
         };
-        case(name, nodes, body).only_in_all()
+        case(name, nodes, body)
     };
     vec![
         case("fixed-seed", 3, |context| seed(context, FIXED_SEED, RunLength::Episodes(FIXED_EPISODES))),
         case("processes", 7, |context| {
-            for_each_seed(2 * CLUSTERS.len(), MINUTES_FOR_EACH_SEED, |number, length| seed(context, number, length))
-        })
-        .only_in_all(),
-        case("negative-controls", 3, negative_controls).only_in_all(),
+            let seeds = context.testbed.size(1, 2) * CLUSTERS.len();
+            let minutes = context.testbed.size(3, 5);
+            for_each_seed(seeds, minutes, |number, length| seed(context, number, length))
+        }),
+        case("negative-controls", 3, negative_controls),
         scripted("scripted/leader-clock-set-back", DEDICATED, leader_clock_set_back),
         scripted("scripted/stop-after-crash", DEDICATED, stop_after_crash),
         scripted("scripted/unreachable-by-name", COMBINED, unreachable_by_name),

@@ -45,35 +45,40 @@ use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::machine::KubernetesDelays;
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
-use crate::kubernetes::{BuildProfile, KubernetesSetup, MemoryUse};
+use crate::kubernetes::{KubernetesSetup, MemoryUse};
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::machine::{GO, Prerequisite, WORKERS, apt};
+use crate::testbed::programs::BuildProfile;
 
 /// Three JVMs and the control plane. Two such cases fit on two cores, because both mostly wait.
 const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
-const DEV: KubernetesSetup =
-    KubernetesSetup { release: KubernetesRelease::V1_34, profile: BuildProfile::Dev, delays: KubernetesDelays::Short };
-const USUAL: KubernetesSetup = KubernetesSetup { profile: BuildProfile::Release, ..DEV };
+const USUAL: KubernetesSetup =
+    KubernetesSetup { release: KubernetesRelease::V1_34, profile: None, delays: KubernetesDelays::Short };
 const REAL_DELAYS: KubernetesSetup = KubernetesSetup { delays: KubernetesDelays::Default, ..USUAL };
 const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_30, ..USUAL };
 const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
 
-/// The cases of the default run cover injection, signer, renewal, a restart and commits. That run has no time for a release
-/// build.
 pub(crate) fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
     let from_git = |name, body| {
         let case = case(USUAL, name, COMBINED_PODS, body).needs(WORKERS).needs([Prerequisite::Conda(HELM_4)]);
         TestCase { weight: WHOLE_MACHINE, ..case }
     };
-    let of_all = [
+    let commits = |name, body| case(USUAL, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
+
+    vec![
         with_history(before_installation(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
         with_history(before_installation(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
         with_history(before_installation(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
         with_history(before_installation(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
+        case(USUAL, "signer", signer::PODS, signer::run),
+        commits("commits", random_commits::one_seed),
+        commits("restores", random_commits::known_lives),
+        commits("random-restores", random_commits::random_lives),
+        commits("random-commits", random_commits::all_keys),
         case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
         case(USUAL, "chart", &[], chart::run).needs([GO]),
         case(USUAL, "production", production::PODS, production::run),
@@ -125,25 +130,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(NEWEST, "pod-certificates", COMBINED_PODS, pod_certificates::run),
         before_installation(NEWEST, "guides-of-sources", COMBINED_PODS, guides::sources::run),
         case(NEWEST, "autoscaling", autoscaling::PODS, autoscaling::run),
-        case(NEWEST, "attacked", &[], overload::run),
-        TestCase { weight: WHOLE_MACHINE, ..case(NEWEST, "fleet", &[], fleet::run) },
-    ];
-    let on_request = [
+        case(measured(NEWEST), "attacked", &[], overload::run),
+        TestCase { weight: WHOLE_MACHINE, ..case(measured(NEWEST), "fleet", &[], fleet::run) },
         case(USUAL, "three-rounds-4-4", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.4.0")),
         case(USUAL, "three-rounds-4-3", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "4.3.1")),
         case(USUAL, "three-rounds-3-9", COMBINED_PODS, |kafka| scale::three_rounds(kafka, "3.9.2")),
-    ];
-    let commits = |name, body| case(DEV, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
-    let mut cases = vec![
-        case(DEV, "signer", signer::PODS, signer::run),
-        commits("commits", random_commits::one_seed),
-        commits("restores", random_commits::known_lives),
-        commits("random-restores", random_commits::random_lives).only_in_all(),
-        commits("random-commits", random_commits::all_keys).only_in_all(),
-    ];
-    cases.extend(of_all.map(TestCase::only_in_all));
-    cases.extend(on_request.map(TestCase::only_on_request));
-    cases
+    ]
 }
 
 type PodsCaseBody = fn(&mut KafkaPods<'_>) -> Result<()>;
@@ -174,8 +166,13 @@ fn before_installation(
     })
 }
 
+/// Figures and their limits are those of the release binary.
+fn measured(setup: KubernetesSetup) -> KubernetesSetup {
+    KubernetesSetup { profile: Some(BuildProfile::Release), ..setup }
+}
+
 fn benchmark(name: &'static str, pods: &'static [&'static str], body: PodsCaseBody) -> TestCase {
-    let case = case(REAL_DELAYS, name, pods, body).exclusive(CARGO);
+    let case = case(measured(REAL_DELAYS), name, pods, body).exclusive(CARGO);
     TestCase { name: format!("bench/{name}"), tag: CaseTag::Bench, weight: WHOLE_MACHINE, ..case }
 }
 

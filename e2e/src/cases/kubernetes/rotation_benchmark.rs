@@ -51,12 +51,15 @@ fn run(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
     let mut renewal = CommandCost::default();
     let mut rotation = CommandCost::default();
     let mut restart = CommandCost::default();
-    for _ in 0..ROUNDS {
+    let restarts = kafka.context.testbed.size(1, ROUNDS);
+    for round in 0..ROUNDS {
         // A new JVM loads the classes for a reload at the first one.
         kafka.renew_all()?;
         renewal.measure(kafka, &["renew", "--all"])?;
         rotation.measure(kafka, &ROTATE_CA)?;
-        restart.measure(kafka, &["restart"])?;
+        if round < restarts {
+            restart.measure(kafka, &["restart"])?;
+        }
     }
     for (command, cost) in [("renew --all", &renewal), ("rotate-ca", &rotation), ("restart", &restart)] {
         let [least, median, most] = [0, 50, 100].map(|percent| percentile(&cost.seconds, percent));

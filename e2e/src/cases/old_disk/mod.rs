@@ -30,12 +30,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         case("static", "4.4.0", combined, Static, one_old_voter),
         case("dynamic", "4.4.0", combined, Dynamic, one_old_voter),
-        case("3.9.2", "3.9.2", combined, Static, one_old_voter).only_in_all(),
-        case("control", "4.4.0", combined, Dynamic, without_the_record).only_in_all(),
-        case("majority", "4.4.0", combined, Static, two_old_voters).only_in_all(),
-        case("restore", "4.4.0", combined, Dynamic, all_disks_restored).only_in_all(),
-        case("dedicated", "4.4.0", SmallLayout::Dedicated(3), Dynamic, dedicated_nodes).only_in_all(),
-        case("empty-files", "4.4.0", SmallLayout::Combined(1), Static, empty_files).only_in_all(),
+        case("3.9.2", "3.9.2", combined, Static, one_old_voter),
+        case("control", "4.4.0", combined, Dynamic, without_the_record),
+        case("majority", "4.4.0", combined, Static, two_old_voters),
+        case("restore", "4.4.0", combined, Dynamic, all_disks_restored),
+        case("dedicated", "4.4.0", SmallLayout::Dedicated(3), Dynamic, dedicated_nodes),
+        case("empty-files", "4.4.0", SmallLayout::Combined(1), Static, empty_files),
     ]
 }
 

@@ -53,7 +53,6 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Kafka, format!("kafka/revocation/{release}"), 5, move |context| {
             run(context, release)
         })
-        .only_in_all()
     };
     let short = TestCase::standalone(CaseTag::Kafka, "kafka/revocation/one-client", 4, one_client);
     [case("3.9.2"), case("4.4.0"), short].map(|case| case.needs_programs(&[apt::KCAT])).into()
@@ -68,9 +67,9 @@ fn one_client(context: &CaseContext<'_>) -> Result<()> {
     test.expect_nothing_stored_or_fetched(&thief, &innocent)
 }
 
-/// Uses the release binary, because the manual quotes the times and the memory that it reports.
+/// The manual quotes the times and the memory that it reports with the release binary.
 fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
-    let mut test = RevocationTest::start(context, release, context.testbed.release_binary()?)?;
+    let mut test = RevocationTest::start(context, release, context.testbed.binary(context.testbed.profile)?)?;
     let address = test.address(FIRST)?;
     let properties = test.clients.properties("load");
     fs::write(&properties, format!("{}bootstrap.servers={address}\n", fs::read_to_string(&properties)?))?;

@@ -61,7 +61,8 @@ pub(super) fn one_seed(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 pub(super) fn all_keys(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    with_setup(kafka, |kafka, agents| run(kafka, agents, seed()?, 504, 24))
+    let commits = kafka.context.testbed.size(168, 504);
+    with_setup(kafka, |kafka, agents| run(kafka, agents, seed()?, commits, 24))
 }
 
 pub(super) fn known_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
@@ -69,7 +70,8 @@ pub(super) fn known_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 pub(super) fn random_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    with_setup(kafka, |kafka, agents| life::run(kafka, agents, seed()?, 12))
+    let releases = kafka.context.testbed.size(4, 12);
+    with_setup(kafka, |kafka, agents| life::run(kafka, agents, seed()?, releases))
 }
 
 fn seed() -> Result<u64> {

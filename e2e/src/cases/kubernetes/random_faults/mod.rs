@@ -36,7 +36,6 @@ use crate::kubernetes::{KAFKA_VERSION, SYSTEM_NAMESPACE};
 use crate::process::{ProcessOutput, output_of, run_command};
 
 const SEEDS: usize = 1;
-const MINUTES: u64 = 15;
 
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 
@@ -64,7 +63,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let exec = ["exec", "-i", APPLICATION, "-c", APPLICATION, "--", "bash", "-c", &copy];
     kafka.kubectl_with(&exec, &BASE64_STANDARD.encode(fs::read(class)?))?.require_success("the copy of the client")?;
     let api = ApiProxy::start(kafka)?;
-    for_each_seed(SEEDS, MINUTES, |seed, length| {
+    let minutes = kafka.context.testbed.size(5, 15);
+    for_each_seed(SEEDS, minutes, |seed, length| {
         let system = &PodSystem::new(kafka, &api, seed)?;
         thread::scope(|scope| {
             let (_running, ended) = channel::<()>();
