@@ -30,8 +30,11 @@ spec:
         fsGroup: 1000
         seccompProfile: {type: RuntimeDefault}
       containers:
-      - image: apache/kafka:4.4.0
+      - image: localhost/apache/kafka:4.4.0
+        imagePullPolicy: Never
         name: kafka
+        env:
+        - {name: KAFKA_HEAP_OPTS, value: -Xms128m -Xmx320m}
         command: [/bin/bash, -c]
         args:
         - |

@@ -9,11 +9,9 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::{KubernetesCluster, SYSTEM_NAMESPACE};
 use crate::openssl::{KeyFormat, LeafValidity, OpensslPki, TWENTY_DAYS};
 use crate::process::{ProcessOutput, output_of, run_command, run_command_with_input};
-use crate::repository;
 use crate::testbed::context::CaseContext;
 use crate::wait;
 
@@ -70,12 +68,6 @@ impl<'a> KafkaPods<'a> {
 
     pub fn apply(&self, manifests: &str) -> Result<()> {
         self.kubectl_with(&["apply", "-f", "-"], manifests)?.require_success("kubectl apply").map(drop)
-    }
-
-    /// Renders an example of manifests/examples with fewer resources.
-    pub fn example(&self, name: &str, volumes: KafkaVolumes) -> Result<String> {
-        let folder = repository().join("manifests/examples").join(name);
-        adapt_to_small_machine(&self.cluster.kubectl(&["kustomize", &folder.display().to_string()])?, volumes)
     }
 
     pub fn list(&self, kind: &str) -> Result<Vec<Value>> {
@@ -348,7 +340,8 @@ impl<'a> KafkaPods<'a> {
     }
 
     pub fn expect_no_permissions(&self) -> Result<()> {
-        let rights = self.permissions_of("default")?;
+        let account = self.field("pod", &self.pods[0], "{.spec.serviceAccountName}")?;
+        let rights = self.permissions_of(&account)?;
         let claim = "the pods have no permissions at the API server";
         self.context.verify_observed(claim, rights.is_empty(), rights.join("; "))
     }

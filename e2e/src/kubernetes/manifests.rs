@@ -1,15 +1,10 @@
-//! Adapts `manifests/examples` to a small machine: the local Kafka image, which is never pulled, a small heap, and
-//! temporary volumes. Everything that kraftlet reads is unchanged. The input must be the output of `kubectl kustomize`,
-//! because the replacements depend on its formatting.
+//! Reads rendered manifests: their objects, and the fields that kraftlet has injected.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use kraftlet::base::yaml;
-use regex::Regex;
 use serde_json::{Value, json};
-
-const HEAP_OPTIONS: &str = "-Xms128m -Xmx320m";
 
 const SET_BY_API_SERVER: [&str; 7] = [
     "terminationMessagePath",
@@ -20,14 +15,6 @@ const SET_BY_API_SERVER: [&str; 7] = [
     "successThreshold",
     "recursiveReadOnly",
 ];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KafkaVolumes {
-    /// An `emptyDir`, which is deleted with the pod.
-    EmptyDir,
-    /// PersistentVolumes, which outlive the pods.
-    Persistent,
-}
 
 /// By [`object_key`].
 pub fn parse_objects(manifests: &str) -> Result<BTreeMap<String, Value>> {
@@ -44,65 +31,10 @@ pub fn object_key(object: &Value) -> String {
     [&object["kind"], &object["metadata"]["name"]].map(|part| part.as_str().unwrap_or_default()).join("/")
 }
 
-pub fn adapt_to_small_machine(manifests: &str, volumes: KafkaVolumes) -> Result<String> {
-    let text = manifests.replace("image: apache/kafka:4.4.0", "image: localhost/apache/kafka:4.4.0");
-    let container = Regex::new("(?m)^( +)name: kafka\n")?;
-    let fields = format!(
-        "$0${{1}}imagePullPolicy: Never\n${{1}}env:\n${{1}}- name: KAFKA_HEAP_OPTS\n${{1}}  value: \"{HEAP_OPTIONS}\"\n"
-    );
-    let text = container.replace_all(&text, fields).into_owned();
-    if volumes == KafkaVolumes::Persistent {
-        return Ok(text);
-    }
-    Ok(text.split("---\n").map(without_claims).collect::<Vec<_>>().join("---\n"))
-}
-
-/// Replaces the volume claims of a StatefulSet with an `emptyDir`.
-pub fn without_claims(document: &str) -> String {
-    let disk = "\n      volumes:\n      - name: data\n        emptyDir: {}\n";
-    let document = document.split_once("  volumeClaimTemplates:\n").map_or(document, |(before, _)| before);
-    let volumes = "\n      volumes:\n";
-    if document.contains(volumes) {
-        return document.replacen(volumes, disk, 1);
-    }
-    document.replacen("\n      containers:\n", &format!("{disk}      containers:\n"), 1)
-}
-
-/// An example whose certificate comes from a Secret instead of the signer. Adds the annotation that allows it.
-pub fn with_secret(example: &str, secret: &str) -> String {
-    let annotation = "        kraftlet.dev/inject: \"true\"\n";
-    example
-        .replace(annotation, &format!("{annotation}        kraftlet.dev/secrets: {secret}\n"))
-        .replace("signer: {}", &format!("secret: {{name: {secret}}}"))
-}
-
 pub fn document(manifests: &str, kind: &str) -> Result<String> {
     let marker = format!("kind: {kind}\n");
     let found = manifests.split("---\n").find(|document| document.contains(&marker));
     found.map(str::to_owned).with_context(|| format!("the manifests have no {kind}"))
-}
-
-/// An example with an additional line in its settings.
-pub fn with_setting(example: &str, line: &str) -> String {
-    example.replace("\n    clusterId:", &format!("\n    {line}\n    clusterId:"))
-}
-
-/// An example with short-lived leaves that are renewed after `percent` percent of their lifetime.
-pub fn with_lifetime(example: &str, lifetime: &str, percent: u32) -> String {
-    let lines = example.lines().map(|line| match line.split_once("lifetime: ") {
-        Some((indent, _)) => {
-            format!("{indent}lifetime: {lifetime}\n{indent}renewBeforePercentage: {}\n", 100 - percent)
-        }
-        None => format!("{line}\n"),
-    });
-    lines.collect()
-}
-
-/// An example whose clients present no certificate, so that the CA of the nodes is the only one.
-pub fn with_anonymous_clients(example: &str) -> String {
-    let listeners = "listeners: [{name: CONTROLLER, port: 9093, for: [controllers]}, \
-        {name: INTERNAL, port: 9091, for: [brokers]}, {name: CLIENT, port: 9092, for: [clients], clientAuth: none}]";
-    with_setting(&with_setting(example, "superUsers: [\"User:ANONYMOUS\"]"), listeners)
 }
 
 /// The fields that kraftlet has added to a pod or to the template of a StatefulSet, without those that the API server
@@ -169,20 +101,6 @@ fn without_api_server_defaults(value: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn volume_claim_becomes_empty_dir() {
-        let manifest = "kind: StatefulSet\nspec:\n  template:\n    spec:\n      containers:\n      \
-                        - image: apache/kafka:4.4.0\n        name: kafka\n  volumeClaimTemplates:\n  - metadata: {}\n";
-        let adapted = adapt_to_small_machine(manifest, KafkaVolumes::EmptyDir).unwrap();
-        assert!(
-            adapted.contains("      volumes:\n      - name: data\n        emptyDir: {}\n      containers:\n"),
-            "{adapted}"
-        );
-        assert!(adapted.contains("        name: kafka\n        imagePullPolicy: Never\n        env:\n"), "{adapted}");
-        assert!(adapted.contains("KAFKA_HEAP_OPTS") && !adapted.contains("volumeClaimTemplates"), "{adapted}");
-        assert!(adapt_to_small_machine(manifest, KafkaVolumes::Persistent).unwrap().contains("volumeClaimTemplates"));
-    }
 
     #[test]
     fn api_server_defaults_are_removed() {

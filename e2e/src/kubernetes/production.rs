@@ -1,18 +1,13 @@
 //! A Kafka cluster on three workers that follows docs/production.md, and an application beside it.
 
-use std::fs;
-use std::process::Command;
-
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::kubernetes::KAFKA_VERSION;
+use crate::kubernetes::chart::BUSY_MACHINE;
 use crate::kubernetes::disks::DISK_SIZE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::machine::FIRST_MACHINE;
-use crate::kubernetes::manifests::{document, with_setting};
-use crate::process::output_of;
-use crate::repository;
 
 /// The name of the application's pod, of its container and of its service account.
 pub const APPLICATION: &str = "load";
@@ -20,32 +15,20 @@ pub const APPLICATION: &str = "load";
 /// The sidecar of the application writes this file.
 pub const CLIENT_PROPERTIES: &str = "/run/kraftlet-client/client.properties";
 
-/// A broker sends its heartbeat to another controller only after a request timeout. On a busy machine, that can take
-/// longer than the default of nine seconds, and Kafka would fence brokers that no fault has reached.
-const SESSION_TIMEOUT: &str = "properties: {all: {broker.session.timeout.ms: 18000}}";
-
 impl KafkaPods<'_> {
-    /// Starts the workers and a cluster of `kraftlet new-cluster --mode MODE`. `edit` changes its manifests first.
-    pub fn start_production(&mut self, mode: &str, edit: impl FnOnce(String) -> String) -> Result<()> {
+    /// Starts the workers, and a cluster of the chart with these values.
+    pub fn start_production(&mut self, values: &str) -> Result<()> {
         self.cluster.start_workers(self.context)?;
         self.cluster.kubectl(&["label", "namespace", &self.namespace, "kraftlet.dev/guard-evictions=true"])?;
-        let mut command = Command::new(&self.cluster.kraftlet);
-        command.args(["new-cluster", "--name", "events", "--mode", mode, "--quorum", "dynamic", "-o", "all"]);
-        let manifests = output_of(command.args(["--cpu", "100m", "--memory", "1Gi", "--storage", DISK_SIZE]))?;
-        let manifests = manifests.replace("image: apache/", "imagePullPolicy: Never\n        image: localhost/apache/");
-        let manifests = self.with_application_allowed(&manifests);
-        let manifests = edit(with_setting(&manifests, SESSION_TIMEOUT));
-        let policy = repository().join("manifests/examples").join(mode).join("network-policy.yaml");
-        self.apply(&format!("{manifests}---\n{}", fs::read_to_string(policy)?))?;
-        self.expect_healthy()?;
-        let settings = document(&manifests, "ConfigMap")?;
-        ensure!(settings.contains("formed: false"), "the settings have no `formed: false`");
-        self.apply(&settings.replace("formed: false", "formed: true"))
+
+        let storage = format!("storage: {DISK_SIZE}");
+        self.install_chart(&[BUSY_MACHINE, &storage, &self.values_for_application(), values])
     }
 
-    pub fn with_application_allowed(&self, manifests: &str) -> String {
-        let account = format!("{{namespace: {}, serviceAccount: {APPLICATION}}}", self.namespace);
-        with_setting(manifests, &format!("clients: {{allow: [{account}]}}"))
+    /// The values with which [`APPLICATION`] gets a certificate.
+    pub fn values_for_application(&self) -> String {
+        let account = json!({"namespace": self.namespace, "serviceAccount": APPLICATION});
+        json!({"settings": {"clients": {"allow": [account]}}}).to_string()
     }
 
     /// Starts a pod with the sidecar for applications on the machine of the control plane. It may do anything in Kafka.

@@ -1,10 +1,10 @@
-//! The demo in pods of a real Kubernetes, with the manifests in manifests/install and manifests/examples/combined.
+//! The demo in pods of a real Kubernetes, with manifests/install and the chart for Kafka.
 
 use anyhow::Result;
 use kraftlet_e2e::harness::case::CaseContext;
+use kraftlet_e2e::kubernetes::chart::{ANONYMOUS_CLIENTS, SHORT_LEAVES};
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::machine::KubernetesDelays;
-use kraftlet_e2e::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
 use kraftlet_e2e::kubernetes::{KubernetesCluster, KubernetesSetup};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
@@ -24,10 +24,8 @@ pub(crate) fn run_demo(context: &CaseContext<'_>, once: bool) -> Result<()> {
     cluster.install(context)?;
 
     let kafka = KafkaPods::new(context, cluster, "demo", &PODS)?;
-    print_event("kubectl apply -k manifests/examples/combined, with leaves that are valid for four minutes");
-    let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;
-    kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
-    kafka.expect_healthy()?;
+    print_event("helm install events manifests/kafka, with leaves that are valid for four minutes");
+    kafka.install_chart(&[ANONYMOUS_CLIENTS, SHORT_LEAVES])?;
     print_event("three pods are ready, and the quorum is healthy");
 
     kafka.start_clients_of_signer()?;

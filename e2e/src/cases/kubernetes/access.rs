@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::kubeconfigs;
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::images;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::production::CLIENT_PROPERTIES;
+use crate::kubernetes::volumes::create_volumes;
 use crate::{repository, wait};
 
 /// Twice the shortest interval of a CronJob, and some time for the restart.

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document, injected_fields, with_secret};
+use crate::kubernetes::manifests::{document, injected_fields};
 use crate::openssl::TWENTY_DAYS;
 use crate::repository;
 use crate::wait;
@@ -20,7 +20,11 @@ pub(super) fn webhook_and_policies(kafka: &mut KafkaPods<'_>) -> Result<()> {
 pub(super) fn webhook(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, "pod-security.kubernetes.io/warn=restricted"])?;
     for example in fs::read_dir(repository().join("manifests/examples"))? {
-        expect_example_admitted(kafka, &example?.file_name().to_string_lossy())?;
+        let example = example?;
+        // The examples for Argo CD and Flux are objects of these tools.
+        if !["argo-cd", "flux"].iter().any(|tool| example.file_name() == *tool) {
+            expect_example_admitted(kafka, &example.file_name().to_string_lossy())?;
+        }
     }
     let example = example_with_secret(kafka)?;
     let (stateful_set, settings) = (document(&example, "StatefulSet")?, document(&example, "ConfigMap")?);
@@ -38,7 +42,7 @@ pub(super) fn webhook(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 fn example_with_secret(kafka: &KafkaPods<'_>) -> Result<String> {
-    Ok(with_secret(&kafka.example("combined", KafkaVolumes::EmptyDir)?, "node"))
+    kafka.cluster.kubectl(&["kustomize", &repository().join("e2e/kubernetes/admission").display().to_string()])
 }
 
 fn expect_example_admitted(kafka: &KafkaPods<'_>, name: &str) -> Result<()> {

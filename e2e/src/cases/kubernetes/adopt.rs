@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use crate::cases::kubernetes::combined::{create_volumes, expect_restart_pending};
+use crate::cases::kubernetes::combined::expect_restart_pending;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine};
 use crate::kubernetes::stand_ins::{BITNAMI_PASSWORD, login_lines, prepare_bitnami, write_bitnami_stores};
+use crate::kubernetes::volumes::create_volumes;
 use crate::wait;
 
 /// A stand-in for Bitnami's chart: a dynamic quorum, racks, SASL on all listeners, and JKS and PKCS12 for the clients.
@@ -38,7 +38,7 @@ pub(super) fn bitnami(kafka: &mut KafkaPods<'_>) -> Result<()> {
 pub(super) fn hand_made(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;
     let manifests = include_str!("../../../kubernetes/hand-made.yaml");
-    kafka.apply(&adapt_to_small_machine(manifests, KafkaVolumes::Persistent)?)?;
+    kafka.apply(manifests)?;
     kafka.expect_ready()?;
     kafka.start_clients(&[])?;
     let settings = fs::read_to_string(adopt(kafka)?.join("settings.yaml"))?;

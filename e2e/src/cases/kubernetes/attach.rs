@@ -4,12 +4,12 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::pet_set::PetSetController;
 use crate::kubernetes::stand_ins::{
     BITNAMI_PASSWORD, apply_kubedb, login_lines, prepare_bitnami, read_yaml, write_bitnami_stores, write_kubedb_stores,
 };
+use crate::kubernetes::volumes::create_volumes;
 use crate::wait;
 
 pub(super) const DEDICATED_PODS: &[&str] = &["events-controller-0", "events-broker-0"];

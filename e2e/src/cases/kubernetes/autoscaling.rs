@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::cases::kubernetes::scale::expect_replicas_on;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_setting};
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::wait;
 
 pub(super) const PODS: &[&str] = &["events-controller-0", "events-broker-0", "events-broker-1", "events-broker-2"];
@@ -16,13 +16,7 @@ pub(super) const PODS: &[&str] = &["events-controller-0", "events-broker-0", "ev
 const OPTIONAL_PODS: [&str; 2] = ["events-broker-3", "events-broker-4"];
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = example_with_one_controller(kafka)?;
-    let example = example.replace("roles: [broker]\n", "roles: [broker]\n      maxReplicas: 5\n");
-    // All brokers lose their `emptyDir` when the rack restarts, so none can tell `init` that there are no partitions.
-    let example =
-        with_setting(&example, "storage: {formatEmptyDiskOf: [events-broker-0, events-broker-1, events-broker-2]}");
-    kafka.apply(&with_setting(&example, "membership: {scaleDown: auto}"))?;
-    kafka.expect_healthy()?;
+    start(kafka)?;
     restart_rack(kafka)?;
     kafka.start_clients_of_signer()?;
     expect_restart_order(kafka, "brokers with a common partition restart one after the other", 0)?;
@@ -40,16 +34,20 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()
 }
 
-/// The example `dedicated` with [`PODS`].
-pub(super) fn example_with_one_controller(kafka: &mut KafkaPods<'_>) -> Result<String> {
+/// The chart cannot leave the number of pods to an autoscaler.
+fn start(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "--mode dedicated --controllers 1")?;
+    manifests.allow_anonymous_clients()?;
+    manifests.settings["pools"][1]["maxReplicas"] = json!(5);
+    manifests.settings["membership"] = json!({"scaleDown": "auto"});
+
+    // All brokers lose their `emptyDir` when the rack restarts, so none can tell `init` that there are no partitions.
+    manifests.remove_claims();
+    manifests.settings["storage"] = json!({"formatEmptyDiskOf": PODS[1..]});
+
     kafka.brokers = "events-broker";
-    let example = with_anonymous_clients(&kafka.example("dedicated", KafkaVolumes::EmptyDir)?);
-    let one_controller = |document: &str| match document {
-        _ if document.contains("kind: ConfigMap") => document.replacen("replicas: 3", "replicas: 1", 1),
-        _ if document.contains("name: events-controller") => document.replace("replicas: 3", "replicas: 1"),
-        _ => document.to_owned(),
-    };
-    Ok(example.split("---\n").map(one_controller).collect::<Vec<_>>().join("---\n"))
+    kafka.apply(&manifests.render())?;
+    kafka.expect_healthy()
 }
 
 /// All pods are in one zone, and there is no topic yet.

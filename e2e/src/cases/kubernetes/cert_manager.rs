@@ -6,8 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::kubernetes::chart::NODE_SECRET;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_lifetime, with_secret, with_setting};
 use crate::process::{ChildProcess, output_of};
 use crate::repository;
 
@@ -28,20 +28,20 @@ const ISSUING_CONTROLLERS: &[&str] = &[
 const APPROVING_CONTROLLERS: &[&str] = &["certificaterequests-approver"];
 
 /// The clients of [`KafkaPods::start_clients`] are super users.
-const SUPER_USERS: &str = "superUsers: [\"User:CN=load\"]";
+const VALUES: &str = "
+settings:
+  superUsers: ['User:CN=load']
+  agent: {events: true}
+  certificates:
+    node: {source: {certManager: {issuer: {name: events}}}, lifetime: 8m, renewBeforePercentage: 75}
+";
 
 /// The sidecar of each pod creates a key and a CertificateRequest, which is approved, denied, or left pending.
 pub(super) fn certificate_requests(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let cert_manager = CertManagerPrograms::install(kafka)?;
     let _issuing = cert_manager.start(kafka, "issuing", ISSUING_CONTROLLERS)?;
     let approving = cert_manager.start(kafka, "approving", APPROVING_CONTROLLERS)?;
-    // With this permission and the setting `agent.events`, the sidecars write Events.
-    kafka.kubectl(&["create", "role", "events-of-pods", "--verb=create", "--resource=events.events.k8s.io"])?;
-    let account = format!("--serviceaccount={}:events", kafka.namespace);
-    kafka.kubectl(&["create", "rolebinding", "events-of-pods", "--role=events-of-pods", &account])?;
-    let example = with_setting(&kafka.example("cert-manager", KafkaVolumes::EmptyDir)?, SUPER_USERS);
-    kafka.apply(&with_lifetime(&with_setting(&example, "agent: {events: true}"), "8m", 25))?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[VALUES])?;
     let rights = kafka.permissions_of("events")?;
     let want = ["certificaterequests.cert-manager.io [] [] [create get]", "events.events.k8s.io [] [] [create]"];
     let claim = "the pods can create and read CertificateRequests and create Events, and have no other permissions";
@@ -103,9 +103,7 @@ pub(super) fn mounted_certificate(kafka: &mut KafkaPods<'_>) -> Result<()> {
          issuerRef: {{name: events}}\n",
         kafka.hosts("events").join(", ")
     ))?;
-    let example = with_secret(&kafka.example("combined", KafkaVolumes::EmptyDir)?, SECRET);
-    kafka.apply(&with_setting(&example, SUPER_USERS))?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[NODE_SECRET])?;
     let first = leaf_of_secret(kafka, SECRET)?;
     kafka.expect_all_present(&first)?;
     kafka.start_clients(&["ca"])?;

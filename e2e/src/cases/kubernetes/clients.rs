@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::cache::hash_of;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document, with_setting};
+use crate::kubernetes::manifests::document;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::{repository, wait};
 
@@ -25,12 +25,16 @@ const CONNECT_POM: &str = "e2e/java/connect.xml";
 
 const NAMESPACE: &str = "applications";
 
-const CLIENTS: &str = "clients:
-  lifetime: 2m
-  allow:
-  - {namespace: clients, serviceAccount: checkout, produce: [orders]}
-  - {namespace: applications, serviceAccount: load}
-  - {namespace: applications, serviceAccount: connect, commonName: connect}
+const VALUES: &str = "
+replicas: 1
+settings:
+  properties: {all: {offsets.topic.num.partitions: 1}}
+  clients:
+    lifetime: 2m
+    allow:
+    - {namespace: clients, serviceAccount: checkout, produce: [orders]}
+    - {namespace: applications, serviceAccount: load}
+    - {namespace: applications, serviceAccount: connect, commonName: connect}
 ";
 
 const QUIET_PERIOD: &str = "--quiet-period=15s";
@@ -38,13 +42,9 @@ const QUIET_PERIOD: &str = "--quiet-period=15s";
 const CONSUME: &str = "-C -t orders -e -m 20";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = kafka.example("combined", KafkaVolumes::EmptyDir)?;
-    let example = example.replace("replicas: 3", &format!("replicas: {}", kafka.pods.len()));
-    kafka.apply(&with_setting(&example, "properties: {all: {offsets.topic.num.partitions: '1'}}"))?;
     let connect_jars = connect_jars(kafka)?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[VALUES])?;
     let reader = PageReader::new(kafka)?;
-    reader.edit_settings(CLIENTS)?;
     kafka.context.eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 right, in force"))?;
     let (_, job) = split_page("how-to/applications.md", "## 2. Annotate the pod")?;
     reader.follow_text(&job.replace("CN=kafka.", "CN=clients."))?;
@@ -180,6 +180,8 @@ fn rotate_until(kafka: &KafkaPods<'_>, flags: &[&str], texts: &[&str]) -> Result
 }
 
 fn rotate_with_secret(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let service = kafka.field("service", "events-bootstrap", "{.spec.clusterIP}")?;
+    writeln!(append_to(&reader.folder.join("hosts"))?, "{service} events-bootstrap.clients.svc.cluster.local")?;
     for (pod, host) in kafka.pods.iter().zip(kafka.hosts("events")) {
         writeln!(append_to(&reader.folder.join("hosts"))?, "{} {host}", kafka.field("pod", pod, "{.status.podIP}")?)?;
     }

@@ -5,12 +5,13 @@ use std::fs;
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::cases::kubernetes::page_reader::PageReader;
+use crate::kubernetes::chart::NODE_SECRET;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_secret, with_setting};
 use crate::openssl::{LeafValidity, TWENTY_DAYS};
-use crate::process::{ChildProcess, ProcessOutput, output_of};
+use crate::process::{ChildProcess, output_of};
 use crate::wait;
 
 const SECRET: &str = "events-node-tls";
@@ -24,12 +25,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.create_node_leaf("ca", "node", LeafValidity::Seconds(SHORT_LIFETIME_S))?;
     kafka.create_client_leaf("ca")?;
     kafka.write_leaf_secret(SECRET, "node", &["ca"])?;
-    create_volumes(kafka)?;
-    let example = with_secret(&kafka.example("combined", KafkaVolumes::Persistent)?, SECRET);
-    let secret = format!("secret: {{name: {SECRET}}}");
-    let example = example.replace(&secret, &format!("{secret}\n        trust: []"));
-    kafka.apply(&with_setting(&example, "superUsers: [\"User:CN=load\"]"))?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[NODE_SECRET])?;
     kafka.expect_all_present(&kafka.fingerprint("node")?)?;
     kafka.restrict_permissions()?;
     kafka.expect_plugin_succeeds(&["status"])?;
@@ -56,37 +52,6 @@ fn kafka_killed(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kill_container(&kafka.field("pod", "events-1", "{.status.containerStatuses[0].containerID}")?)?;
     let next = "next: kubectl logs events-1 --container kafka";
     kafka.expect_findings(&["events-1: Kafka  KafkaEnded", "Kafka was killed with SIGKILL", "  - [20", next])
-}
-
-/// Starts the nodes of an example on volumes, and clients without a certificate.
-pub(super) fn start_with_clients(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
-    create_volumes(kafka)?;
-    kafka.apply(&with_anonymous_clients(example))?;
-    kafka.expect_healthy()?;
-    kafka.start_clients_of_signer()
-}
-
-/// Creates PersistentVolumes with folders of this machine, one for the volume claim of each pod.
-pub(super) fn create_volumes(kafka: &KafkaPods<'_>) -> Result<()> {
-    kafka.pods.iter().try_for_each(|pod| create_volume(kafka, pod))
-}
-
-pub(super) fn create_volume(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
-    let path = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod);
-    fs::create_dir_all(&path)?;
-    let node = json!([{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}]);
-    let volume = json!({
-        "apiVersion": "v1", "kind": "PersistentVolume",
-        "metadata": {"name": format!("{}-{pod}", kafka.namespace)},
-        "spec": {
-            "capacity": {"storage": "10Gi"}, "accessModes": ["ReadWriteOnce"],
-            "persistentVolumeReclaimPolicy": "Retain",
-            "claimRef": {"namespace": kafka.namespace, "name": format!("data-{pod}")},
-            "local": {"path": path},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": node}]}},
-        },
-    });
-    kafka.apply(&volume.to_string())
 }
 
 fn status_page(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -130,13 +95,6 @@ fn renewals(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_all_present(&third)
 }
 
-fn evict(kafka: &KafkaPods<'_>, pod: &str) -> Result<ProcessOutput> {
-    let path = format!("/api/v1/namespaces/{}/pods/{pod}/eviction", kafka.namespace);
-    let metadata = json!({"name": pod, "namespace": kafka.namespace});
-    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata});
-    kafka.kubectl_with(&["create", "--raw", &path, "-f", "-"], &eviction.to_string())
-}
-
 /// Deletes the pod of the quorum leader, evicts a pod, and restarts the StatefulSet.
 fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
     let leader = kafka.leader()?;
@@ -147,27 +105,22 @@ fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
 
     let before = kafka.uid("events-0")?;
     kafka.context.eventually("the eviction of events-0 is admitted", || {
-        evict(kafka, "events-0")?.require_success("the eviction of events-0")
+        kafka.evict("events-0", "")?.require_success("the eviction of events-0")
     })?;
-    let second = evict(kafka, "events-1")?;
+    let second = kafka.evict("events-1", "")?;
     let rejected = !second.status.success() && second.output().contains("pod events-1 cannot stop yet");
     kafka.context.verify_observed("the eviction of a second pod is rejected", rejected, second.output())?;
     kafka.expect_replaced("events-0", &before)?;
 
     let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
-    let rolling = r#"-p={"spec": {"updateStrategy": {"type": "RollingUpdate"}}}"#;
-    kafka.kubectl(&["patch", "statefulset", "events", rolling])?;
     kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
     kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=900s"])?;
     kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))
 }
 
-/// Changes a property that needs a restart, interrupts `kubectl kraftlet restart`, and runs it again.
+/// Changes a property by hand, so that no pod restarts. Then interrupts `kubectl kraftlet restart`, and runs it again.
 fn pending_restart(kafka: &KafkaPods<'_>) -> Result<()> {
-    let settings = kafka.kubectl(&["get", "configmap", "events", "-o", "json"])?;
-    let changed = settings.replace("formed: false", "properties: {all: {log.retention.hours: 30}}\\nformed: false");
-    ensure!(changed != settings, "the settings have no `formed: false`: {settings}");
-    kafka.apply(&changed)?;
+    PageReader::new(kafka)?.edit_settings("properties: {all: {log.retention.hours: 30}}\n")?;
     expect_restart_pending(kafka, true)?;
     kafka.run_plugin(&["status"])?;
 

@@ -11,17 +11,16 @@ use nix::unistd::Pid;
 use regex::Regex;
 use serde_json::json;
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::kubernetes::SYSTEM_NAMESPACE;
+use crate::kubernetes::chart::ANONYMOUS_CLIENTS;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
 use crate::process::{ChildProcess, ProcessOutput};
 use crate::wait;
 
 const MACHINE: &str = "node1";
 pub(super) const TOPIC: &str = "load-9092";
 const GUARD_LABEL: &str = "kraftlet.dev/guard-evictions";
-const GRACE_PERIOD: &str = "agent: {terminationGracePeriodSeconds: 30}";
+const GRACE_PERIOD: &str = "settings: {agent: {terminationGracePeriodSeconds: 30}}";
 
 /// `kubectl drain` tries every 5 s and the rolling update every 10 s, so these take longer than the grace period.
 const DRAIN_REFUSALS: usize = 9;
@@ -36,14 +35,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    create_volumes(kafka)?;
-    let example = with_anonymous_clients(&kafka.example("combined", KafkaVolumes::Persistent)?);
     set_guard(kafka, true)?;
-    let manifests = with_setting(&example, GRACE_PERIOD);
-    kafka.apply(&manifests)?;
-    kafka.kubectl(&["delete", "poddisruptionbudget", "events"])?;
-    kafka.expect_healthy()?;
-    without_settings_or_signer(kafka, &document(&manifests, "ConfigMap")?)?;
+    kafka.install_chart(&[ANONYMOUS_CLIENTS, GRACE_PERIOD])?;
+    without_settings_or_signer(kafka)?;
     kafka.restrict_permissions()?;
     without_webhook(kafka)?;
     kafka.start_clients_of_signer()?;
@@ -52,8 +46,6 @@ fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     }
     drain(kafka)?;
     kafka.verify_isr_history("events-2")?;
-    // The pods of the rolling update get the default grace period.
-    kafka.apply(&document(&example, "ConfigMap")?)?;
     rolling_update(kafka)?;
     kafka.verify_isr_history("events-2")?;
     kafka.stop_clients()?;
@@ -64,6 +56,11 @@ fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
     never_blocked(kafka)?;
     short_grace_period(kafka)?;
     remove_namespace(kafka)
+}
+
+/// Helm creates the budget again at each upgrade.
+fn delete_budget(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.kubectl(&["delete", "poddisruptionbudget", "events"]).map(drop)
 }
 
 /// Drains the two pods that are in sync. Their evictions come at the same time.
@@ -128,6 +125,13 @@ fn one_failed_call(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// Kafka's container of events-0 gets an image without Kafka. The update begins with events-2, which is then needed.
 fn update_behind_broken_pod(kafka: &KafkaPods<'_>) -> Result<()> {
+    // Unlike the chart, most manifests have no partition.
+    kafka.kubectl(&[
+        "patch",
+        "statefulset",
+        "events",
+        r#"-p={"spec": {"updateStrategy": {"rollingUpdate": null}}}"#,
+    ])?;
     kafka.kubectl(&["set", "image", "pod/events-0", "kafka=localhost/pause:1"])?;
     kafka.kubectl(&["wait", "pod/events-0", "--for=condition=Ready=false", "--timeout=300s"])?;
     expect_refused(kafka, "events-2", "its agent reports")?;
@@ -149,11 +153,12 @@ fn update_behind_broken_pod(kafka: &KafkaPods<'_>) -> Result<()> {
     expect_all_admitted(kafka)
 }
 
-fn without_settings_or_signer(kafka: &KafkaPods<'_>, config_map: &str) -> Result<()> {
+fn without_settings_or_signer(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "configmap", "events"])?;
     expect_refused(kafka, "events-1", "it could not start again: there is no ConfigMap events")?;
     expect_dry_run(kafka, "must not stop: it could not start again: ConfigMap events does not exist")?;
-    kafka.apply(config_map)?;
+    kafka.upgrade_chart(&[])?;
+    delete_budget(kafka)?;
     while_down(kafka, "signer", || {
         expect_refused(kafka, "events-1", "no pod of the signer is ready")?;
         expect_dry_run(kafka, "no pod of the signer is ready")
@@ -202,13 +207,9 @@ fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {
     set_throttle(kafka, true)?;
     let lagging = kafka.uid("events-2")?;
     let before = needed_uids(kafka)?;
-    kafka.kubectl(&[
-        "patch",
-        "statefulset",
-        "events",
-        r#"-p={"spec": {"updateStrategy": {"type": "RollingUpdate"}}}"#,
-    ])?;
-    kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
+    // Without the short grace period, the pod template changes.
+    kafka.replace_values(&[ANONYMOUS_CLIENTS])?;
+    delete_budget(kafka)?;
     expect_lagging_but_ready(kafka, &lagging)?;
     let mut retries = BTreeSet::new();
     kafka.context.eventually("the rolling update is retried again and again", || {

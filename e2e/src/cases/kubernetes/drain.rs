@@ -3,10 +3,8 @@
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::autoscaling::example_with_one_controller;
 use crate::cases::kubernetes::scale::expect_refused;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{document, with_setting};
 use crate::wait;
 
 const BROKERS: &str = "events-broker";
@@ -14,13 +12,18 @@ const POD: &str = "events-broker-2";
 const SCALE: [&str; 4] = ["scale", "statefulset", BROKERS, "--replicas=2"];
 const RECORDS: u32 = 600;
 
+/// The default of `min.insync.replicas` for two brokers is 1, and Kafka would keep the 2 of its first start.
+const VALUES: &str = "
+pools:
+- {name: controller, roles: [controller], replicas: 1, nodeIds: {first: 1000}}
+- {name: broker, roles: [broker]}
+settings:
+  metadataVersion: '4.3'
+  properties: {all: {min.insync.replicas: 2}}
+";
+
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = with_setting(&example_with_one_controller(kafka)?, "metadataVersion: \"4.3\"");
-    // The default for two brokers is 1, and Kafka would keep the 2 of its first start.
-    let example = with_setting(&example, "properties: {all: {min.insync.replicas: \"2\"}}");
-    let settings = document(&example, "ConfigMap")?;
-    kafka.apply(&example)?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[VALUES])?;
     finalize(kafka)?;
 
     run_tool(
@@ -37,7 +40,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         kafka,
         &["its pool in the settings has 3", "kubectl kraftlet scale events-broker --replicas 2"],
     )?;
-    kafka.apply(&settings.replace("replicas: 3", "replicas: 2"))?;
+    let refusal = kafka.try_upgrade_chart(&["replicas: 2"])?.stderr;
+    kafka.context.verify_observed("the commit waits for the drain", refusal.contains("scaled down yet"), &refusal)?;
     kafka.expect_findings(&["NodeRemovalUnfinished", "BrokerDrainBlocked"])?;
     expect_scale_refused(kafka, &["cannot be scaled down yet", "broker 2 has 1 replica"])?;
 

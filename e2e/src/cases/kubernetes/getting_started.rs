@@ -4,9 +4,9 @@ use std::io::Write;
 
 use anyhow::{Context, Result};
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::create_volumes;
 use crate::process::append_to;
 
 /// The namespace that the page creates.

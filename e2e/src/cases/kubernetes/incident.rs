@@ -7,13 +7,14 @@ use std::time::Instant;
 
 use anyhow::{Result, anyhow, ensure};
 use jiff::Timestamp;
+use serde_json::json;
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::connection_client::ConnectionClient;
 use crate::engine_handshake::pem_properties;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document, with_setting};
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
+use crate::kubernetes::volumes::create_volumes;
 use crate::process::ChildProcess;
 use crate::wait;
 
@@ -30,7 +31,7 @@ const NODE_KEYSTORE: &str = "/run/kraftlet/tls/node/keystore.pem";
 const MOUNTED_LIST: &str = "/etc/kraftlet/settings/kraftlet-state/revoked-certificates.json";
 
 /// The first leaves of the applications are renewed after 80 s. The later ones outlast the case.
-const LIFETIMES: [&str; 2] = ["lifetime: 2m", "lifetime: 6h"];
+const LIFETIMES: [&str; 2] = ["2m", "6h"];
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let manifests = start(kafka)?;
@@ -44,26 +45,27 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.end_load(true).map(drop)
 }
 
-/// Returns the manifests with the long lifetime.
-fn start(kafka: &KafkaPods<'_>) -> Result<String> {
+/// Returns the manifests with the long lifetime. The chart could not rename the settings.
+fn start(kafka: &KafkaPods<'_>) -> Result<OwnManifests> {
     create_volumes(kafka)?;
-    let accounts =
-        [APPLICATION, VICTIM].map(|name| format!("{{namespace: {}, serviceAccount: {name}}}", kafka.namespace));
-    let clients = format!("clients: {{{}, allow: [{}]}}", LIFETIMES[0], accounts.join(", "));
-    let manifests = with_setting(&kafka.example("combined", KafkaVolumes::Persistent)?, &clients);
-    kafka.apply(&manifests)?;
+    let accounts = [APPLICATION, VICTIM].map(|name| json!({"namespace": kafka.namespace, "serviceAccount": name}));
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "")?;
+    manifests.settings["clients"] = json!({"lifetime": LIFETIMES[0], "allow": accounts});
+    kafka.apply(&manifests.render())?;
     kafka.expect_healthy()?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
     kafka.start_pod_with_sidecar(VICTIM, &["/bin/busybox", "tail", "-f", "/dev/null"])?;
-    Ok(manifests.replace(LIFETIMES[0], LIFETIMES[1]))
+
+    manifests.settings["clients"]["lifetime"] = json!(LIFETIMES[1]);
+    Ok(manifests)
 }
 
 /// No node sees the second leaf before the revocation.
-fn revoke_after_renewal(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &str) -> Result<()> {
+fn revoke_after_renewal(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &OwnManifests) -> Result<()> {
     let first = thief.steal(VICTIM, CLIENT_KEYSTORE, "first")?;
     thief.call("hold", "first", "events-0")?;
     let of_application = thief.steal(APPLICATION, CLIENT_KEYSTORE, "innocent")?;
-    kafka.apply(manifests)?;
+    kafka.apply(&manifests.render())?;
     kafka.expect_clients_running()?;
     kafka.context.eventually("both applications have renewed their certificates", || {
         ensure!(thief.steal(VICTIM, CLIENT_KEYSTORE, "renewed")? != first, "{VICTIM} has its first one");
@@ -78,16 +80,19 @@ fn revoke_after_renewal(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &st
 }
 
 /// As kustomize does with a hash in the name, and then as a deletion and a new installation do.
-fn replace_settings(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &str) -> Result<()> {
+fn replace_settings(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &OwnManifests) -> Result<()> {
+    let mut renamed = manifests.clone();
+    renamed.settings_name = "events-v2".to_owned();
+    for spec in renamed.stateful_set_specs() {
+        spec["template"]["metadata"]["annotations"]["kraftlet.dev/cluster"] = json!("events-v2");
+    }
+
     kafka.kubectl(&["delete", "configmap", "events"])?;
-    kafka.apply(
-        &document(manifests, "ConfigMap")?.replace("metadata:\n  name: events", "metadata:\n  name: events-v2"),
-    )?;
-    kafka.apply(&document(manifests, "StatefulSet")?.replace("cluster: events", "cluster: events-v2"))?;
+    kafka.apply(&renamed.render())?;
     thief.probe_during(&["restart", "events-2"], "renewed")?;
     let used = kafka.field("pod", "events-2", r"{.metadata.annotations.kraftlet\.dev/cluster}")?;
     kafka.context.verify_observed("the new pod has the renamed settings", used == "events-v2", &used)?;
-    kafka.apply(manifests)
+    kafka.apply(&manifests.render())
 }
 
 /// Whether the pods have the list of the state.

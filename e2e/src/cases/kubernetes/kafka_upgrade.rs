@@ -1,19 +1,23 @@
-//! Follows docs/upgrade-kafka.md while clients produce and consume.
+//! Follows docs/upgrade-kafka.md without the chart, while clients produce and consume.
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::combined::start_with_clients;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::kubernetes::images;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::KafkaVolumes;
-use crate::kubernetes::{KAFKA_VERSION, images};
+use crate::kubernetes::own_manifests::OwnManifests;
+use crate::kubernetes::volumes::create_volumes;
 
 const EARLIER_VERSION: &str = "4.3.1";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, EARLIER_VERSION)?)?;
-    let example = kafka.example("combined", KafkaVolumes::Persistent)?.replace(KAFKA_VERSION, EARLIER_VERSION);
-    start_with_clients(kafka, &example)?;
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", &format!("--kafka-version {EARLIER_VERSION}"))?;
+    manifests.allow_anonymous_clients()?;
+    create_volumes(kafka)?;
+    kafka.apply(&manifests.render())?;
+    kafka.expect_healthy()?;
+    kafka.start_clients_of_signer()?;
 
     let reader = PageReader::new(kafka)?;
     reader.follow("how-to/without-helm.md#Upgrade Kafka")?;

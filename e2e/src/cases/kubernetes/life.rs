@@ -12,9 +12,9 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::cases::joint_stop::{CLEAN_SHUTDOWN_FILE, JOINT_STOP_LINE};
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::create_volumes;
 use crate::process::ChildProcess;
 use crate::{repository, wait};
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
 use crate::process::run_command;
@@ -24,7 +25,7 @@ const TOPIC: &str = "load";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.brokers = "events-broker";
-    kafka.start_production("dedicated", |manifests| manifests)?;
+    kafka.start_production(DEDICATED)?;
     verify_placement(kafka)?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, TOPIC, "30", "/tmp/load.tsv"]))?;
     kafka.expect_clients_running()?;

@@ -11,23 +11,21 @@ use crate::cases::kubernetes::COMBINED_PODS;
 use crate::cases::kubernetes::page_reader::split_page;
 use crate::cases::kubernetes::repairs::start_with_a_record;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::KafkaVolumes;
 use crate::process::output_of;
 use crate::wait;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = kafka.example("combined", KafkaVolumes::Persistent)?;
-    let reader = start_with_a_record(kafka, &example)?;
+    let reader = start_with_a_record(kafka, &[])?;
     let (one_disk, all_disks) = split_page("how-to/old-disk.md", "## If all disks were restored on purpose")?;
     take_snapshots(kafka)?;
 
     // The new leader fences the killed brokers in the order of their ids, so the last one is the last in sync.
-    restore(kafka, &example, &["events-2"])?;
+    restore(kafka, &["events-2"])?;
     expect_refusal(kafka, "events-2", "--confirm`")?;
     reader.follow_text(&one_disk)?;
     kafka.expect_healthy()?;
 
-    restore(kafka, &example, COMBINED_PODS)?;
+    restore(kafka, COMBINED_PODS)?;
     let refusal = expect_refusal(kafka, "events-0", "[DiskOutdated]")?;
     kafka.expect_findings(&["InitFailed", "RecoveryMajorityIntact"])?;
     let command = refusal.split('`').nth(1).context("the refusal has no command")?;
@@ -57,7 +55,7 @@ fn take_snapshots(kafka: &KafkaPods<'_>) -> Result<()> {
 }
 
 /// Kills all pods, and starts them again with the snapshots of some.
-fn restore(kafka: &KafkaPods<'_>, example: &str, pods: &[&str]) -> Result<()> {
+fn restore(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
     kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1", "--wait=false"])?;
     for pod in kafka.list("pods")? {
@@ -72,7 +70,7 @@ fn restore(kafka: &KafkaPods<'_>, example: &str, pods: &[&str]) -> Result<()> {
         fs::remove_dir_all(&folder)?;
         output_of(Command::new("cp").arg("-aT").arg(folder.with_extension("snapshot")).arg(&folder))?;
     }
-    kafka.apply(example)
+    kafka.upgrade_chart(&[])
 }
 
 fn expect_refusal(kafka: &KafkaPods<'_>, pod: &str, text: &str) -> Result<String> {

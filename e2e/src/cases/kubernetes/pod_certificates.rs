@@ -7,16 +7,21 @@
 use anyhow::{Context, Result, ensure};
 
 use crate::cases::kubernetes::signer::expect_denied_to_signer;
+use crate::kubernetes::chart::ANONYMOUS_CLIENTS;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
 use crate::wait;
 
 const POD: &str = "events-0";
+const ACCOUNT: &str = "events";
+
+const VALUES: &str = "
+settings:
+  certificates:
+    node: {source: {podCertificate: {}}, lifetime: 1h, renewBeforePercentage: 83}
+";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = kafka.example("pod-certificates", KafkaVolumes::EmptyDir)?;
-    kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "1h", 17))?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[ANONYMOUS_CLIENTS, VALUES])?;
     kafka.expect_no_permissions()?;
     kafka.start_clients_of_signer()?;
     let before = kafka.presented_leaves()?;
@@ -40,7 +45,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Creates PodCertificateRequests for a pod as a user who is not the kubelet.
 fn forged_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
-    create_pod_certificate_request(kafka, "forged", "00000000-0000-0000-0000-000000000000", "default")?;
+    create_pod_certificate_request(kafka, "forged", "00000000-0000-0000-0000-000000000000", ACCOUNT)?;
     kafka.context.eventually("a PodCertificateRequest with the uid of no pod is denied", || {
         ensure!(is_denied(kafka, "forged")?, "it is not denied");
         Ok(())
@@ -56,7 +61,7 @@ fn forged_pod_certificate_requests(kafka: &KafkaPods<'_>) -> Result<()> {
 
 fn create_pod_certificate_request(kafka: &KafkaPods<'_>, name: &str, pod_uid: &str, account: &str) -> Result<()> {
     let request = kafka.pki.stub_request(name)?;
-    let account_uid = kafka.field("serviceaccount", "default", "{.metadata.uid}")?;
+    let account_uid = kafka.field("serviceaccount", ACCOUNT, "{.metadata.uid}")?;
     let node_uid = kafka.field("node", "node1", "{.metadata.uid}")?;
     kafka.apply(&format!(
         "apiVersion: certificates.k8s.io/v1\nkind: PodCertificateRequest\nmetadata: {{name: {name}}}\nspec:\n  \

@@ -2,16 +2,15 @@
 //! of a running node.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::json;
 
-use crate::cases::kubernetes::combined::create_volume;
 use crate::cases::kubernetes::page_reader::read_page;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::without_claims;
+use crate::kubernetes::own_manifests::{OwnManifests, parse_yaml};
+use crate::kubernetes::volumes::create_volume;
 use crate::process::output_of;
 use crate::wait;
 
@@ -37,12 +36,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     running_node(kafka)
 }
 
-fn new_cluster(kafka: &KafkaPods<'_>, flags: &str) -> Result<String> {
-    let mut command = Command::new(&kafka.cluster.kraftlet);
-    let manifests = output_of(command.args(["new-cluster", "-o", "all"]).args(flags.split(' ')))?;
-    Ok(manifests.replace("image: apache/kafka", "imagePullPolicy: Never\n        image: localhost/apache/kafka"))
-}
-
 fn spread_over_machines(kafka: &KafkaPods<'_>) -> Result<()> {
     for (name, zone) in MACHINES {
         let labels =
@@ -57,10 +50,15 @@ fn spread_over_machines(kafka: &KafkaPods<'_>) -> Result<()> {
         let taints = kafka.cluster.kubectl(&["get", "nodes", "-o", "jsonpath={.items[*].spec.taints}"])?;
         wait::holds(taints.trim().is_empty(), || taints)
     })?;
-    // The selector keeps the pods away from the real machine.
-    let selector = format!("      nodeSelector: {{{STAND_IN_LABEL}: \"true\"}}\n      containers:\n");
-    let manifests = new_cluster(kafka, "--name spread")?.replace("      containers:\n", &selector);
-    kafka.apply(&manifests.split("---\n").map(without_claims).collect::<Vec<_>>().join("---\n"))?;
+
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "spread", "")?;
+    manifests.remove_claims();
+    for spec in manifests.stateful_set_specs() {
+        // The selector keeps the pods away from the real machine.
+        spec["template"]["spec"]["nodeSelector"] = json!({STAND_IN_LABEL: "true"});
+    }
+    kafka.apply(&manifests.render())?;
+
     kafka.context.eventually("three pods are in three zones, and each has the zone of its machine", || {
         let mut zones = BTreeSet::new();
         for pod in kafka.list("pods")? {
@@ -88,7 +86,7 @@ fn disks_on_one_machine(kafka: &KafkaPods<'_>) -> Result<()> {
         let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
         kafka.apply(&volume.to_string())?;
     }
-    kafka.apply(&new_cluster(kafka, "--name bound")?)?;
+    kafka.apply(&OwnManifests::of_new_cluster(kafka, "bound", "")?.render())?;
     kafka.context.eventually("each pod is scheduled on the machine with its disk", || {
         let found = kafka.kubectl(&["get", "pods", "-l", "app=bound", "-o", "jsonpath={.items[*].spec.nodeName}"])?;
         wait::holds(found.split_whitespace().eq([machine; 3]), || found)
@@ -99,9 +97,13 @@ fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
     create_volume(kafka, "events-0")?;
     let page = read_page("how-to/without-helm.md#Change the settings")?;
     let variable = page.lines().find(|line| line.contains("name: KAFKA_OPTS")).context("the guide has no variable")?;
-    let variable = variable.trim();
-    let manifests = new_cluster(kafka, "--name events --replicas 1 --memory 1Gi")?;
-    kafka.apply(&manifests.replace("        env:\n", &format!("        env:\n        {variable}\n")))?;
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "--replicas 1")?;
+    for spec in manifests.stateful_set_specs() {
+        let variables = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
+        variables.context("Kafka has no variables")?.push(parse_yaml(variable)?[0].take());
+    }
+    kafka.apply(&manifests.render())?;
+
     kafka.expect_ready()?;
     kafka.context.eventually("Kafka uses the zone of its machine as its rack", || {
         let rack = kafka.status_at("events-0", "/rack")?;

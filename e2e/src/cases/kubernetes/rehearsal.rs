@@ -7,10 +7,10 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::from_git::{DeliveryTool, GitRepository};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::create_volumes;
 use crate::kubernetes::{KAFKA_VERSION, velero};
 use crate::wait;
 

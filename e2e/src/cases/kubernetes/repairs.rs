@@ -7,19 +7,20 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cases::kubernetes::combined::{create_volume, create_volumes};
+use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document};
+use crate::kubernetes::volumes::create_volume;
 use crate::process::output_of;
 
 const TOOLS: &str = "kubectl exec -i events-0 -c kafka -- /run/kraftlet/kafka";
 
+/// With an id in the settings, a person marks the cluster as formed.
+const NOT_FORMED: &str = "settings: {clusterId: q0vKzSbHQm6oXGrJv8mYmA, formed: false, quorum: {type: static}}";
+
 /// Starts three combined nodes with volumes, and writes the record `first order`.
-pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, example: &str) -> Result<PageReader<'a>> {
-    create_volumes(kafka)?;
-    kafka.apply(example)?;
-    kafka.expect_healthy()?;
+pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, values: &[&str]) -> Result<PageReader<'a>> {
+    kafka.install_chart(values)?;
     let reader = PageReader::new(kafka)?;
     reader.run(&topics_command("--create --topic orders"), "")?;
     reader.run(&format!("echo 'first order' | {TOOLS} console-producer --topic orders --sync"), "")?;
@@ -33,7 +34,7 @@ fn expect_record(reader: &PageReader<'_>) -> Result<()> {
 
 /// Follows the guide for a damaged disk. Then two commands at once complete an interrupted replacement of a node that runs.
 pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = start_with_a_record(kafka, &kafka.example("combined", KafkaVolumes::Persistent)?)?;
+    let reader = start_with_a_record(kafka, &[NOT_FORMED])?;
     let check = |arguments: &str, code: i32, want: &str| {
         let finished = kafka.run_plugin(&Vec::from_iter(arguments.split(' ')))?;
         let is_expected = finished.code() == code && finished.output().contains(want);
@@ -43,7 +44,7 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let confirmed = format!("replace events-1 --disk {old_id} --confirm");
     check("replace events-1 --confirm", 0, "events-1 votes and is in sync")?;
     check(&confirmed, 2, "formed: false")?;
-    reader.edit_settings("formed: true\n")?;
+    kafka.upgrade_chart(&["settings: {formed: true}"])?;
     reader.run(&topics_command("--create --topic single --replica-assignment 1"), "")?;
     let folder = add_spare_volume(kafka, "events-1")?;
     damage_disk(&folder)?;
@@ -100,23 +101,22 @@ fn damage_disk(volume: &Path) -> Result<()> {
 
 /// Deletes the volumes of two of three combined nodes, and follows the guide.
 pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let example = kafka.example("combined", KafkaVolumes::Persistent)?;
-    let reader = start_with_a_record(kafka, &example)?;
+    let reader = start_with_a_record(kafka, &[])?;
     let refused = kafka.run_plugin(&["recover-quorum", "--confirm"])?;
     let is_refused = refused.code() == 2 && refused.output().contains("RecoveryLeaderExists");
     kafka.context.verify_observed("a quorum with a leader is not recovered", is_refused, refused.output())?;
-    lose_two_disks(kafka, &example)?;
+    expect_formed(kafka)?;
+    lose_two_disks(kafka)?;
+    kafka.upgrade_chart(&[])?;
     reader.follow("how-to/lost-quorum.md")?;
     expect_record(&reader)?;
-    kafka.apply(&example)?;
+    kafka.upgrade_chart(&[])?;
     let record = kafka.field("configmap", "events", r"{.data.recovery\.json}")?;
-    kafka.context.verify_observed("kubectl apply keeps the record", record.contains("complete"), record)
+    kafka.context.verify_observed("helm upgrade keeps the record", record.contains("complete"), record)
 }
 
-/// Marks the cluster of `example` as formed, and starts two of its three pods again on empty volumes.
-pub(super) fn lose_two_disks(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
-    let example = example.replace("formed: false", "formed: true");
-    kafka.apply(&document(&example, "ConfigMap")?)?;
+/// Deletes the StatefulSet and two of its three pods, and gives these empty volumes.
+pub(super) fn lose_two_disks(kafka: &KafkaPods<'_>) -> Result<()> {
     // Without the StatefulSet, neither pod is created again while the other one still runs.
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
     kafka.kubectl(&["delete", "pods", "events-1", "events-2", "--grace-period=1"])?;
@@ -125,5 +125,5 @@ pub(super) fn lose_two_disks(kafka: &KafkaPods<'_>, example: &str) -> Result<()>
         fs::remove_dir_all(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod))?;
         create_volume(kafka, pod)?;
     }
-    kafka.apply(&example)
+    Ok(())
 }

@@ -10,9 +10,8 @@ use anyhow::{Context, Result};
 
 use crate::bench;
 use crate::bench::{BenchmarkFigure, percentile};
-use crate::cases::kubernetes::combined::create_volumes;
+use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::KafkaVolumes;
 use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
 use crate::process::{ChildProcess, append_to};
 use crate::workload::{WorkloadEventKind, parse_events};
@@ -33,19 +32,18 @@ const ROTATE_CA: [&str; 2] = ["rotate-ca", "--quiet-period=5s"];
 const EVENT_FILE: &str = "/tmp/load.tsv";
 
 pub(super) fn combined(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    run(kafka, "combined")
+    kafka.install_chart(&[&kafka.values_for_application()])?;
+    run(kafka)
 }
 
 pub(super) fn dedicated(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.brokers = "events-broker";
-    run(kafka, "dedicated")
+    kafka.install_chart(&[DEDICATED, &kafka.values_for_application()])?;
+    run(kafka)
 }
 
 /// Fails if a record of the application has failed.
-fn run(kafka: &KafkaPods<'_>, example: &str) -> Result<()> {
-    create_volumes(kafka)?;
-    kafka.apply(&kafka.with_application_allowed(&kafka.example(example, KafkaVolumes::Persistent)?))?;
-    kafka.expect_healthy()?;
+fn run(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", EVENT_FILE]))?;
     kafka.expect_clients_running()?;
     let mut renewal = CommandCost::default();

@@ -8,10 +8,9 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use regex::Regex;
 
-use crate::cases::kubernetes::combined::start_with_clients;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::kubernetes::chart::ANONYMOUS_CLIENTS;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::KafkaVolumes;
 
 const POD: &str = "events-1";
 const OTHER_POD: &str = "events-0";
@@ -20,7 +19,8 @@ const OTHER_POD: &str = "events-0";
 const MIN_COMMANDS: usize = 20;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    start_with_clients(kafka, &kafka.example("combined", KafkaVolumes::Persistent)?)?;
+    kafka.install_chart(&[ANONYMOUS_CLIENTS])?;
+    kafka.start_clients_of_signer()?;
     // So that the agent's container has a previous log.
     kafka.restart_agent(POD)?;
     kafka.expect_healthy()?;

@@ -1,14 +1,14 @@
-//! Three combined nodes become five and three again while clients produce and consume. The webhook refuses to remove
+//! Three combined nodes without the chart become five and three again while clients produce and consume. The webhook refuses to remove
 //! pods too early.
 
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
 use crate::cases::kubernetes::page_reader::PageReader;
-use crate::cluster::settings::dynamic_quorum_settings;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, document, with_anonymous_clients, with_setting};
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::{KAFKA_VERSION, images};
 use crate::process::output_of;
 use crate::wait;
@@ -26,24 +26,27 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 /// Two more rounds with `kubectl scale`. In each, the leader is killed and a disk is lost.
 pub(super) fn three_rounds(kafka: &mut KafkaPods<'_>, release: &str) -> Result<()> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, release)?)?;
-    let settings = first_round(kafka, release)?;
-    round_with_faults(kafka, &settings, kill_leader, destroy_disk)?;
-    round_with_faults(kafka, &settings, destroy_disk, kill_leader)?;
+    let manifests = first_round(kafka, release)?;
+    round_with_faults(kafka, &manifests, kill_leader, destroy_disk)?;
+    round_with_faults(kafka, &manifests, destroy_disk, kill_leader)?;
     kafka.stop_clients()
 }
 
-/// Starts the cluster and its clients, and scales as the guide does. Returns the ConfigMap.
-fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
-    let quorum = dynamic_quorum_settings(kafka.context, 0..3)?.trim_end().replace('\n', "\n    ");
-    let example = kafka.example("combined", KafkaVolumes::EmptyDir)?.replace(KAFKA_VERSION, release);
-    let example = with_anonymous_clients(&with_setting(&example, &quorum));
-    kafka.apply(&example)?;
+/// Starts the cluster and its clients, and scales as the guide does. Returns the manifests of three nodes.
+fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<OwnManifests> {
+    let flags = format!("--quorum dynamic --kafka-version {release}");
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", &flags)?;
+    manifests.remove_claims();
+    manifests.allow_anonymous_clients()?;
+    kafka.apply(&manifests.render())?;
     kafka.expect_healthy()?;
+    kafka.expect_findings(&["DataNotPersistent"])?;
+
     let refused = kafka.run_plugin(&["scale", "--replicas", "5"])?;
     let is_refused = refused.code() == 2 && refused.output().contains("want formed: true");
     kafka.context.verify_observed("controllers are not added with formed: false", is_refused, refused.output())?;
-    let settings = document(&example, "ConfigMap")?.replace("formed: false", "formed: true");
-    kafka.apply(&settings)?;
+    manifests.settings["formed"] = json!(true);
+    kafka.apply(&manifests.render_settings())?;
     kafka.start_clients_of_signer()?;
 
     let started_at = Instant::now();
@@ -52,24 +55,26 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<String> {
     scale(kafka, 5, &["--rebalance"], started_at)?;
     expect_refused(kafka, "events", 3, &["its pool in the settings has 5"])?;
     // The votes are removed two minutes after this change.
-    kafka.apply(&settings)?;
+    kafka.apply(&manifests.render_settings())?;
     expect_refused(kafka, "events", 3, &["controller 3 is a voter"])?;
     kafka.expect_findings(&["NodeRemovalUnfinished"])?;
     let started_at = Instant::now();
     PageReader::resume(kafka).follow("how-to/without-helm.md#Remove nodes")?;
     scale(kafka, 3, &[], started_at)?;
     kafka.expect_no_restarts(true)?;
-    Ok(settings)
+    Ok(manifests)
 }
 
 fn round_with_faults(
     kafka: &mut KafkaPods<'_>,
-    settings: &str,
+    manifests: &OwnManifests,
     while_adding: Fault,
     while_removing: Fault,
 ) -> Result<()> {
     let started_at = Instant::now();
-    kafka.apply(&settings.replace("replicas: 3", "replicas: 5"))?;
+    let mut grown = manifests.clone();
+    grown.settings["pools"][0]["replicas"] = json!(5);
+    kafka.apply(&grown.render_settings())?;
     kafka.kubectl(&["scale", "statefulset", "events", "--replicas=5"])?;
     kafka.context.eventually("a new controller has its vote", || {
         let voters = kafka.status_at("events-0", "/quorum/voters")?;
@@ -80,7 +85,7 @@ fn round_with_faults(
     expect_replicas_on(kafka, &ADDED_PODS)?;
 
     let started_at = Instant::now();
-    kafka.apply(settings)?;
+    kafka.apply(&manifests.render_settings())?;
     kafka.context.eventually("the drain has begun", || {
         let blockers = kafka.status_at("events-4", "/stop/removalBlockers")?.to_string();
         wait::holds(!blockers.contains("NodeInSettings"), || blockers)

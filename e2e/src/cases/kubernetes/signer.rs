@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cases::kubernetes::disruptions::{TOPIC, expect_refused, try_eviction};
 use crate::kubernetes::SYSTEM_NAMESPACE;
+use crate::kubernetes::chart::{ANONYMOUS_CLIENTS, DEDICATED, SHORT_LEAVES};
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, with_anonymous_clients, with_lifetime};
 use crate::process::output_of;
 use crate::wait;
 
@@ -28,14 +28,12 @@ const AUDIENCE: &str = "kraftlet-signer";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.brokers = "events-broker";
-    let example = kafka.example("dedicated", KafkaVolumes::EmptyDir)?;
-    kafka.apply(&with_lifetime(&with_anonymous_clients(&example), "4m", 40))?;
-    kafka.expect_healthy()?;
+    kafka.install_chart(&[DEDICATED, ANONYMOUS_CLIENTS, SHORT_LEAVES])?;
     kafka.expect_plugin_succeeds(&["status"])?;
     let all = kafka.expect_plugin_succeeds(&["status", "--all-namespaces"])?.stdout;
     let has_row = all.replace(' ', "").contains("signereventshealthy66Healthy");
     kafka.context.verify_observed("status of all namespaces has six healthy nodes", has_row, &all)?;
-    kafka.expect_findings(&["VotersOnOneMachine", "DataNotPersistent"])?;
+    kafka.expect_findings(&["VotersOnOneMachine"])?;
     log_level(kafka)?;
     kafka.expect_no_permissions()?;
     kafka.start_clients_of_signer()?;
@@ -88,11 +86,12 @@ fn check_rejected(kafka: &KafkaPods<'_>, pod: &str, token: &str, request: &Path,
     wait::holds(body.contains(&format!("\"{reason}\"")) && code != "200", || format!("{code} {body}"))
 }
 
-/// Creates a token of the service account `default` that is bound to a pod.
+/// Creates a token of a pod's service account that is bound to the pod.
 fn create_token(kafka: &KafkaPods<'_>, pod: &str, audience: &str) -> Result<String> {
     let uid = kafka.uid(pod)?;
     let bound = ["--bound-object-kind", "Pod", "--bound-object-name", pod, "--bound-object-uid", &uid];
-    let create = ["create", "token", "default", "--audience", audience];
+    let account = kafka.field("pod", pod, "{.spec.serviceAccountName}")?;
+    let create = ["create", "token", &account, "--audience", audience];
     let token = kafka.kubectl(&[&create[..], &bound[..]].concat())?;
     Ok(token.trim().to_owned())
 }

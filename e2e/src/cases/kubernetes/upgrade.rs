@@ -8,12 +8,12 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::cases::kubernetes::combined::create_volumes;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::{KafkaVolumes, adapt_to_small_machine, with_anonymous_clients};
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
+use crate::kubernetes::volumes::create_volumes;
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
 use crate::testbed::earlier_release::EarlierRelease;
 use crate::wait;
@@ -148,7 +148,7 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     // 0.1.0 has neither revocations nor recoveries.
     let has_state = commit == "f922f7e";
     if has_state {
-        recover_and_revoke(kafka, &reader, &release, &example)?;
+        recover_and_revoke(kafka, &reader, &release, example)?;
     }
     kafka.start_clients_of_signer()?;
     let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
@@ -184,12 +184,17 @@ fn recover_and_revoke(
     kafka: &KafkaPods<'_>,
     reader: &PageReader<'_>,
     release: &EarlierRelease,
-    example: &str,
+    mut example: OwnManifests,
 ) -> Result<()> {
     let plugin = |arguments: &str, want: &str| {
         reader.run(&format!("{} --kubernetes {arguments}\n", release.kraftlet.display()), want)
     };
-    lose_two_disks(kafka, example)?;
+
+    example.settings["formed"] = json!(true);
+    kafka.apply(&example.render_settings())?;
+    lose_two_disks(kafka)?;
+    kafka.apply(&example.render())?;
+
     kafka.context.eventually("the old plugin plans a recovery", || plugin("recover-quorum", "Seed: "))?;
     plugin("recover-quorum --confirm", "all nodes have joined")?;
     kafka.expect_healthy()?;
@@ -272,13 +277,14 @@ fn provide_release(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, commit: &str)
 }
 
 /// Starts the release's own example, and returns its manifests.
-fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<String> {
+fn start_cluster(kafka: &KafkaPods<'_>, release: &EarlierRelease) -> Result<OwnManifests> {
     create_volumes(kafka)?;
     let folder = release.source.join("manifests/examples/combined");
     let example = kafka.cluster.kubectl(&["kustomize", &folder.display().to_string()])?;
-    let example = with_anonymous_clients(&adapt_to_small_machine(&example, KafkaVolumes::Persistent)?);
+    let mut example = OwnManifests::parse(&example, "events")?;
+    example.allow_anonymous_clients()?;
     // The webhook may still be registering its CA.
-    kafka.context.eventually("the example is admitted", || kafka.apply(&example))?;
+    kafka.context.eventually("the example is admitted", || kafka.apply(&example.render()))?;
     kafka.expect_healthy()?;
     Ok(example)
 }

@@ -6,6 +6,7 @@ mod delivery;
 mod rare_changes;
 mod argo;
 
+pub(super) use rare_changes::expect_formed;
 pub(super) use repository::{DeliveryTool, GitRepository, HELM_4};
 
 use anyhow::Result;
@@ -82,7 +83,7 @@ fn end_load(delivery: &Delivery<'_, '_>) -> Result<()> {
 fn install(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     delivery.commit("the installation", &[], |_| {})?;
     let kafka = &*delivery.kafka;
-    rare_changes::expect_formed(kafka)?;
+    expect_formed(kafka)?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
     kafka.expect_clients_running()?;
     let address = format!("events-bootstrap.{}.svc.cluster.local:9092\n", kafka.namespace);

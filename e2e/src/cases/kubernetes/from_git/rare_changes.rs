@@ -105,7 +105,7 @@ pub(super) fn lose_state(delivery: &mut Delivery<'_, '_>) -> Result<()> {
 }
 
 /// Returns the record.
-pub(super) fn expect_formed(kafka: &KafkaPods<'_>) -> Result<Value> {
+pub(crate) fn expect_formed(kafka: &KafkaPods<'_>) -> Result<Value> {
     kafka.context.eventually("the state has the cluster as formed, without directory ids", || {
         let text = kafka.field("configmap", "kraftlet-state", r"{.data.events\.identity\.json}")?;
         let identity: Value = serde_json::from_str(&text)?;

@@ -6,12 +6,12 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::cases::kubernetes::combined::create_volume;
 use crate::cases::kubernetes::getting_started::{connect_librdkafka, continue_with};
 use crate::cases::kubernetes::guides::clients::prepare_outside_client;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::network::NODE_IP;
+use crate::kubernetes::volumes::create_volume;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::repository;
 

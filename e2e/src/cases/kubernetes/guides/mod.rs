@@ -7,9 +7,9 @@ pub(super) mod sources;
 
 use anyhow::Result;
 
-use crate::cases::kubernetes::combined::{create_volume, create_volumes};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::{create_volume, create_volumes};
 
 pub(super) fn without_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;

@@ -3,10 +3,10 @@
 use anyhow::Result;
 
 use crate::cases::kubernetes::cert_manager::CertManagerPrograms;
-use crate::cases::kubernetes::combined::create_volume;
 use crate::cases::kubernetes::getting_started::continue_with;
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::create_volume;
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {

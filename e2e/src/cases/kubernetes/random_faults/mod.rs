@@ -30,7 +30,6 @@ use crate::faults::seeds::{for_each_seed, run_seed};
 use crate::faults::steps::{Container, Fault, Topology, TopologyNode, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::manifests::with_lifetime;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
 use crate::kubernetes::{KAFKA_VERSION, SYSTEM_NAMESPACE};
 use crate::process::{ProcessOutput, output_of, run_command};
@@ -56,7 +55,7 @@ struct PodSystem<'a> {
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     // The leaves are renewed by themselves too.
-    kafka.start_production("combined", |manifests| with_lifetime(&manifests, "10m", 40))?;
+    kafka.start_production("settings: {certificates: {node: {lifetime: 10m, renewBeforePercentage: 60}}}")?;
     kafka.start_application(&["busybox", "sleep", "86400"])?;
     let class = class_file(&kafka.context.testbed.cache, &kafka.context.testbed.release(KAFKA_VERSION)?)?;
     let copy = format!("busybox base64 -d > /tmp/{CLASS}.class");

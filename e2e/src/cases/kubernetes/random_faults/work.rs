@@ -27,17 +27,10 @@ impl PodSystem<'_> {
                 &|| plugin(&["scale", "--replicas=3", TIMEOUT]),
                 &|| kubectl(&["delete", "persistentvolumeclaim", "data-events-3", "--ignore-not-found", TIMEOUT]),
             ]),
-            Work::RollingRestart => self.continue_steps(&[
-                &|| {
-                    kubectl(&[
-                        "patch",
-                        "statefulset/events",
-                        r#"-p={"spec": {"updateStrategy": {"type": "RollingUpdate"}}}"#,
-                    ])
-                },
-                &|| kubectl(&["rollout", "restart", "statefulset/events"]),
-                &|| kubectl(&["rollout", "status", "statefulset/events", TIMEOUT]),
-            ]),
+            Work::RollingRestart => self
+                .continue_steps(&[&|| kubectl(&["rollout", "restart", "statefulset/events"]), &|| {
+                    kubectl(&["rollout", "status", "statefulset/events", TIMEOUT])
+                }]),
             Work::Drain(pod) => {
                 let machine = self.machine_of(pod)?;
                 self.continue_steps(&[
