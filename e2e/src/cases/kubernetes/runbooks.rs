@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use regex::Regex;
 
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
@@ -39,6 +39,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Runs each command that is not in `done`, in the order of the text.
 fn run_commands(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, text: &str, done: &mut BTreeSet<String>) -> Result<()> {
+    let placeholder = Regex::new(r"<\w+>|\b[A-Z]{3,}\b")?;
     for found in Regex::new("`(kubectl [^`]+)`")?.captures_iter(text) {
         let command = &found[1];
         if !done.insert(command.to_owned()) {
@@ -50,6 +51,8 @@ fn run_commands(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, text: &str, done
             .replace("<pod_name>", POD)
             .replace("<pod_namespace>", &kafka.namespace)
             .replace("<address>", &kafka.field("pod", POD, "{.status.podIP}")?);
+        ensure!(!placeholder.is_match(&filled), "the case does not fill a placeholder of `{filled}`");
+
         kafka.context.eventually(command, || reader.run(&format!("set -o pipefail\n{filled}\n"), ""))?;
         if command.starts_with("kubectl delete") {
             kafka.expect_healthy()?;
