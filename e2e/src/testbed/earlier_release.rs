@@ -29,6 +29,7 @@ impl EarlierRelease {
             let target = cache.folder("target-of-releases");
             let mut cargo = Command::new("cargo");
             cargo.args(["build", "--locked", "--bin", "kraftlet", "--target-dir"]).arg(&target).current_dir(&source);
+            cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
             retried(|| run_with_log(&mut cargo, log))?;
             fs::copy(target.join("debug/kraftlet"), folder.join("kraftlet"))?;
             let mut maven = Command::new("mvn");

@@ -125,14 +125,15 @@ impl<'a> PageReader<'a> {
     }
 }
 
-/// The text of a page below `docs`. A link such as `install.md#Uninstall` selects one section of the second level.
+/// The text of a page below `docs`. A link such as `install.md#Uninstall` selects one section of the second or third level.
 pub(super) fn read_page(link: &str) -> Result<String> {
     let (page, heading) = link.split_once('#').unwrap_or((link, ""));
     let text = fs::read_to_string(repository().join("docs").join(page)).context(page.to_owned())?;
     if heading.is_empty() {
         return Ok(text);
     }
-    let section = text.split("\n## ").find(|section| section.lines().next() == Some(heading));
+    let mut sections = text.split("\n## ").flat_map(|section| [section].into_iter().chain(section.split("\n### ")));
+    let section = sections.find(|section| section.lines().next() == Some(heading));
     section.map(str::to_owned).with_context(|| format!("{page} has no section {heading:?}"))
 }
 

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
@@ -22,19 +22,49 @@ use crate::wait;
 const OLD_IMAGE: &str = "registry.example.com/kraftlet:earlier";
 
 const GUIDE: &str = "how-to/upgrade-kraftlet.md";
+const UPGRADE_OF_SERVERS: &str = "how-to/upgrade-kraftlet.md#2. Upgrade webhook and signer";
+const UPGRADE_OF_AGENTS: &str = "how-to/upgrade-kraftlet.md#3. Restart each cluster";
 
 /// No client has them. The first is revoked before the upgrade, and the second beside the old agents.
 const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
+/// Follows the guide and its way back. Each release revokes a certificate, which the other one must refuse too.
+pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    let release = provide_release(kafka, &reader, "8ab23fb")?;
+    start_old_charts(kafka, &reader)?;
+    reader.run(&format!("{} --kubernetes revoke --serial {}\n", release.kraftlet.display(), REVOKED_SERIALS[0]), "")?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+
+    let template = || kafka.field("statefulset", "events", "{.metadata.uid} {.spec.template}");
+    let old_template = template()?;
+    reader.follow(UPGRADE_OF_SERVERS)?;
+    kafka.upgrade_chart(&[])?;
+    kafka.context.verify("the new chart restarts no pod", template()? == old_template)?;
+    expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    revoke_beside_old_agents(kafka)?;
+
+    reader.follow(UPGRADE_OF_AGENTS)?;
+    expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    expect_revoked(kafka, "the new agents")?;
+
+    reader.follow(&format!("{GUIDE}#Back to 0.4.0"))?;
+    reader.follow_text(&start_of_earlier_release()?)?;
+    expect_renewals(kafka, &ca, "the old signer and the old agents")?;
+    expect_revoked(kafka, "the old agents after the rollback")?;
+
+    let acknowledged = kafka.end_load(true)?;
+    kafka.context.report(&format!("{acknowledged} records, none lost\n"));
+    Ok(())
+}
+
 /// This release has a chart for Kafka too. Of the values of both charts, only kraftlet's image changes.
 pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
     provide_release(kafka, &reader, "06d0c1a")?;
     start_old_charts(kafka, &reader)?;
-    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
-    kafka.expect_clients_running()?;
     let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
     let stateful_set = kafka.field("statefulset", "events", "{.metadata.uid}")?;
 
@@ -84,7 +114,7 @@ fn return_to_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Resul
     allow(json!([load]))?;
     expect_rights("the new agents withdraw the right", false)?;
 
-    let steps = rollback_section("Back to 0.3.0")?;
+    let steps = read_page(&format!("{GUIDE}#Back to 0.3.0"))?;
     let (save, apply) = steps.split_once("Delete from that file").context("the guide does not edit the values")?;
     reader.follow_text(save)?;
     reader.run("! helm upgrade events old/manifests/kafka -f events-values.yaml\n", "stopped")?;
@@ -94,15 +124,9 @@ fn return_to_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Resul
     reader.follow_text(&start_of_earlier_release()?.replace("helm rollback kraftlet", "helm rollback kraftlet 1"))
 }
 
-fn rollback_section(heading: &str) -> Result<String> {
-    let rollback = read_page(&format!("{GUIDE}#Roll back"))?;
-    let section = rollback.split("\n### ").find(|section| section.lines().next() == Some(heading));
-    section.map(str::to_owned).with_context(|| format!("{GUIDE} has no section {heading:?}"))
-}
-
 /// The guide shows the image of one earlier release. The reader's plugin stays the new one.
 fn start_of_earlier_release() -> Result<String> {
-    let steps = rollback_section("Start the earlier release")?;
+    let steps = read_page(&format!("{GUIDE}#Start the earlier release"))?;
     Ok(Regex::new(r"registry\.example\.com/kraftlet:\S+")?.replace_all(&steps, OLD_IMAGE).into_owned())
 }
 
@@ -119,7 +143,7 @@ pub(super) fn from_5609f74(kafka: &mut KafkaPods<'_>) -> Result<()> {
     upgrade_with_helm(kafka, "5609f74")
 }
 
-/// Runs the commands of that release's "Getting started".
+/// Installs both charts of that release, and starts an application.
 fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     create_volumes(kafka)?;
     let values = json!({
@@ -133,7 +157,10 @@ fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
          helm install events old/manifests/kafka -f old/manifests/kafka/examples/laptop.yaml -f values.json\n"
     );
     reader.run(&commands, "")?;
-    kafka.expect_healthy()
+    kafka.expect_healthy()?;
+
+    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
+    kafka.expect_clients_running()
 }
 
 /// Follows the upgrade guide and its rollback. Then removes webhook and signer, and installs them again.
@@ -153,16 +180,13 @@ fn upgrade_with_helm(kafka: &KafkaPods<'_>, commit: &str) -> Result<()> {
     kafka.start_clients_of_signer()?;
     let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
 
-    let (upgrade, _) = split_page(GUIDE, "## Roll back")?;
-    let (servers, agents) = upgrade.split_once("## 3. ").unwrap_or((&upgrade, ""));
-    ensure!(!agents.is_empty(), "{GUIDE} has no third step");
-    reader.follow_text(servers)?;
+    reader.follow(UPGRADE_OF_SERVERS)?;
     reader.run(&format!("helm get values kraftlet -n {SYSTEM_NAMESPACE}\n"), "signer: true")?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
     if has_state {
         revoke_beside_old_agents(kafka)?;
     }
-    reader.follow_text(agents)?;
+    reader.follow(UPGRADE_OF_AGENTS)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     if has_state {
         prepare_rollback(kafka, &reader)?;
@@ -224,7 +248,7 @@ fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     kafka.kubectl(&["patch", "configmap", "events", "-p", patch])?;
     kafka.expect_plugin_succeeds(&["restart", "events-1"])?;
     expect_revoked(kafka, "the new agents")?;
-    reader.follow_text(&rollback_section("Back to 0.2.0")?)?;
+    reader.follow(&format!("{GUIDE}#Back to 0.2.0"))?;
     let copy = read_copy()?;
     let is_same = serde_json::from_str::<Value>(&copy)? == serde_json::from_str::<Value>(&record)?;
     kafka.context.verify_observed("the settings have the same record again", is_same, copy)
