@@ -66,6 +66,7 @@ use crate::harness::case::{TestCase, WHOLE_MACHINE};
 pub(crate) fn all() -> Vec<TestCase> {
     let groups = [
         scripts::build_cases(),
+        kubernetes::journey::cases(),
         kubernetes::cases(),
         source::cases(),
         manifest_oracle::cases(),

@@ -15,6 +15,7 @@ const DEFAULT: &[&str] = &[
 
 /// Lints, oracles, and what users do in pods.
 const GATE: &[&str] = &[
+    "kubernetes/journey/",
     "kubernetes/upgrade-from-release/8ab23fb",
     "source/tests-with-privileges",
     "source/lints",

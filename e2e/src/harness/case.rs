@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use crate::cluster::TestCluster;
 use crate::cluster::spec::ClusterSpec;
+use crate::harness::journey::Journey;
 use crate::kubernetes::{KubernetesCluster, KubernetesSetup};
 use crate::machine;
 use crate::machine::Prerequisite;
@@ -60,6 +61,8 @@ pub enum CaseBody {
     Shared(ClusterSpec, SharedBody),
     /// The case gets a new Kubernetes cluster.
     Kubernetes(KubernetesSetup, KubernetesBody),
+    /// The case continues with the Kubernetes cluster of the step before it.
+    Step(Journey, KubernetesBody),
 }
 
 #[must_use]
@@ -117,6 +120,17 @@ impl TestCase {
         if setup.release.is_built() { case.exclusive(KUBERNETES_BUILD) } else { case }
     }
 
+    pub fn step(
+        journey: Journey,
+        name: &str,
+        weight: u32,
+        body: impl Fn(&CaseContext<'_>, &mut KubernetesCluster) -> Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        let name = format!("{}/{name}", journey.name);
+        let body = CaseBody::Step(journey, Box::new(body));
+        Self { body, ..Self::on_kubernetes(name, weight, journey.setup, |_, _| Ok(())) }
+    }
+
     /// A case that only compiles and computes. It uses [`CaseContext::run_in_background`], so it
     /// needs no capacity.
     pub fn background(tag: CaseTag, name: &str, body: fn(&CaseContext<'_>) -> Result<()>) -> Self {
@@ -133,6 +147,7 @@ impl TestCase {
         match &self.body {
             CaseBody::Standalone(_) | CaseBody::Kubernetes(..) => self.name.clone(),
             CaseBody::Shared(spec, _) => format!("{spec:?}"),
+            CaseBody::Step(journey, _) => journey.name.to_owned(),
         }
     }
 

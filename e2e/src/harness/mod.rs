@@ -1,5 +1,6 @@
 //! Definition, selection, scheduling and reports of the test cases.
 
+pub mod journey;
 pub mod case;
 pub mod grouping;
 pub mod options;

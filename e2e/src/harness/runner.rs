@@ -14,6 +14,7 @@ use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use crate::cluster::spec::ClusterSpec;
 use crate::cluster::{TestCluster, training};
 use crate::harness::case::{CaseBody, CaseContext, TestCase};
+use crate::harness::journey::JourneyState;
 use crate::harness::options::RunOptions;
 use crate::harness::passed::{PassedCases, RunInputs};
 use crate::harness::report::CaseOutcome;
@@ -171,6 +172,7 @@ impl TestRun<'_> {
             CaseBody::Standalone(body) => body(&context),
             CaseBody::Shared(spec, body) => self.run_shared(&context, spec, shared, body),
             CaseBody::Kubernetes(setup, body) => body(&context, &mut KubernetesCluster::start(&context, *setup)?),
+            CaseBody::Step(journey, body) => shared.journey.take_step(&context, journey, body),
         }));
         let result = result.unwrap_or_else(|panic| Err(anyhow::anyhow!("panicked: {}", panic_message(&*panic))));
         let report = context.take_report();
@@ -224,6 +226,7 @@ struct SharedSlot {
     cluster: Option<SharedCluster>,
     folder: Option<PathBuf>,
     started: u32,
+    journey: JourneyState,
 }
 
 impl SharedSlot {

@@ -43,6 +43,16 @@ impl<'a> KafkaPods<'a> {
         cluster.kubectl(&["create", "namespace", namespace])?;
         let restricted = "pod-security.kubernetes.io/enforce=restricted";
         cluster.kubectl(&["label", "namespace", namespace, restricted])?;
+        Self::in_namespace(context, cluster, namespace, pods)
+    }
+
+    /// Creates nothing in Kubernetes.
+    pub fn in_namespace(
+        context: &'a CaseContext<'a>,
+        cluster: &'a mut KubernetesCluster,
+        namespace: &str,
+        pods: &[&str],
+    ) -> Result<Self> {
         Ok(Self {
             kubeconfig: cluster.node.kubeconfig("admin"),
             context,

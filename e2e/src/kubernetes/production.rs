@@ -39,6 +39,12 @@ impl KafkaPods<'_> {
         self.start_pod_with_sidecar(APPLICATION, command)
     }
 
+    /// Starts the application with clients that produce to a new topic and consume from it, until [`Self::end_load`].
+    pub fn start_load(&self, topic: &str) -> Result<()> {
+        self.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, topic, "30", "/tmp/load.tsv"]))?;
+        self.expect_clients_running()
+    }
+
     /// Its container and its service account have the same name.
     pub fn start_pod_with_sidecar(&self, name: &str, command: &[&str]) -> Result<()> {
         self.kubectl(&["create", "serviceaccount", name])?;

@@ -2,32 +2,37 @@
 
 use std::io::Write;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
-use crate::cases::kubernetes::page_reader::{PageReader, split_page};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::volumes::create_volumes;
 use crate::process::append_to;
 
 /// The namespace that the page creates.
-const NAMESPACE: &str = "kafka";
+pub(super) const NAMESPACE: &str = "kafka";
 
 const BOOTSTRAP_HOST: &str = "events-bootstrap.kafka.svc.cluster.local";
 
 type GuideSteps = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
-/// Follows the page, and takes `steps` before it removes the cluster.
+/// Starts the cluster of the page, and takes `steps` with it.
 pub(super) fn continue_with(kafka: &mut KafkaPods<'_>, steps: GuideSteps) -> Result<()> {
     NAMESPACE.clone_into(&mut kafka.namespace);
+    steps(kafka, &start_tutorial(kafka)?)
+}
+
+/// Follows the page up to the first record. The image of the test replaces its first step.
+pub(super) fn start_tutorial<'a>(kafka: &'a KafkaPods<'a>) -> Result<PageReader<'a>> {
     create_volumes(kafka)?;
-    let (start, removal) = split_page("getting-started.md", "## 6. Remove everything")?;
     let reader = PageReader::new(kafka)?;
     reader.run("kubectl config set-context --current --namespace=default\n", "")?;
-    // The image of the test replaces the first step.
-    let after_build = start.split_once("## 2. ").context("the page has no second step")?.1;
-    reader.follow_text(after_build)?;
-    steps(kafka, &reader)?;
-    reader.follow_text(&removal)
+
+    let installation = read_page("getting-started.md#2. Start Kafka")?;
+    reader.follow_text(&installation.replace("helm install", "helm install --set image.pullPolicy=Never"))?;
+    reader.follow("getting-started.md#3. Connect an application")?;
+    reader.follow("getting-started.md#5. Continue with the guides")?;
+    Ok(reader)
 }
 
 /// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.

@@ -181,7 +181,7 @@ fn recreate_application(reader: &PageReader<'_>) -> Result<()> {
 /// The new cluster has a dedicated controller, and is removed after its namespace.
 fn install_anew(kafka: &mut KafkaPods<'_>, former: &[String; 2]) -> Result<()> {
     kafka.pods = ["events-0", "events-1", "events-controller-0"].map(str::to_owned).into();
-    let reader = PageReader::resume(kafka);
+    let reader = PageReader::new(kafka)?;
     install(kafka, &reader, DEDICATED_POOLS)?;
     let is_new = identity(kafka)?.iter().all(|part| !former.contains(part));
     kafka.context.verify("the same name has a new id and a new CA", is_new)?;

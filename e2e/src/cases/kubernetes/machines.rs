@@ -27,8 +27,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.brokers = "events-broker";
     kafka.start_production(DEDICATED)?;
     verify_placement(kafka)?;
-    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, TOPIC, "30", "/tmp/load.tsv"]))?;
-    kafka.expect_clients_running()?;
+    kafka.start_load(TOPIC)?;
     verify_network_policy(kafka)?;
 
     upgrade_machines(kafka)?;

@@ -1,4 +1,4 @@
-//! kraftlet and real Kafka in the pods of a real Kubernetes. Each case has a Kubernetes of its own.
+//! kraftlet and real Kafka in the pods of a real Kubernetes. Each case has a Kubernetes of its own, except for the steps of `journey`.
 
 mod access;
 mod admission;
@@ -16,6 +16,7 @@ mod from_git;
 mod getting_started;
 mod guides;
 mod incident;
+pub(super) mod journey;
 mod kafka_upgrade;
 mod kubeconfigs;
 mod life;
@@ -89,7 +90,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         before_installation(USUAL, "guides/clients", COMBINED_PODS, guides::clients::run)
             .needs_programs(&[apt::KCAT, apt::PIP]),
         before_installation(USUAL, "guides/cas", COMBINED_PODS, guides::cas::run).needs_programs(&[apt::KCAT]),
-        before_installation(USUAL, "guides/changes", COMBINED_PODS, guides::changes::run)
+        before_installation(USUAL, "guides/gateway", COMBINED_PODS, guides::gateway::run)
             .needs([GO])
             .needs_programs(&[apt::KCAT]),
         before_installation(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
@@ -161,10 +162,14 @@ fn before_installation(
     // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
-        let mut kafka = KafkaPods::new(context, cluster, &namespace, pods)?;
-        let result = body(&mut kafka).and_then(|()| verify_system_memory(&kafka));
-        result.inspect_err(|_| context.note(kafka.cluster.pods_and_logs(&kafka.namespace)))
+        run_with_logs(&mut KafkaPods::new(context, cluster, &namespace, pods)?, &body)
     })
+}
+
+/// Also checks the memory of webhook and signer. After a failure, the log of the case gets those of the pods.
+fn run_with_logs(kafka: &mut KafkaPods<'_>, body: impl FnOnce(&mut KafkaPods<'_>) -> Result<()>) -> Result<()> {
+    let result = body(kafka).and_then(|()| verify_system_memory(kafka));
+    result.inspect_err(|_| kafka.context.note(kafka.cluster.pods_and_logs(&kafka.namespace)))
 }
 
 /// Figures and their limits are those of the release binary.

@@ -40,9 +40,14 @@ pub(super) struct PageReader<'a> {
 }
 
 impl<'a> PageReader<'a> {
-    /// Provides what the reader has: images, kraftlet, a kubeconfig with a namespace, and a DNS name for the node.
+    /// Provides what the reader has: images, kraftlet, a kubeconfig with a namespace, and a DNS name for the node. A second
+    /// reader of a case continues with the files of the first.
     pub(super) fn new(kafka: &'a KafkaPods<'a>) -> Result<Self> {
-        let reader = Self::resume(kafka);
+        let reader = Self { kafka, folder: kafka.context.folder.join("reader") };
+        if reader.folder.exists() {
+            return Ok(reader);
+        }
+
         let node = &kafka.cluster.node;
         let folder = &reader.folder;
         for (image, name) in IMAGES {
@@ -63,11 +68,6 @@ impl<'a> PageReader<'a> {
         reader.run(&format!("kubectl config set-context --current --namespace={}", kafka.namespace), "")?;
         reader.run("kubectl config rename-context $(kubectl config current-context) kind-kind", "")?;
         Ok(reader)
-    }
-
-    /// Continues in the folder that [`Self::new`] has prepared.
-    pub(super) fn resume(kafka: &'a KafkaPods<'a>) -> Self {
-        Self { kafka, folder: kafka.context.folder.join("reader") }
     }
 
     /// Follows what [`read_page`] returns for `link`.

@@ -28,7 +28,7 @@ pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, values: &[&str])
     Ok(reader)
 }
 
-fn expect_record(reader: &PageReader<'_>) -> Result<()> {
+pub(super) fn expect_record(reader: &PageReader<'_>) -> Result<()> {
     reader.run(&format!("{TOOLS} console-consumer --topic orders --from-beginning --max-messages 1"), "first order")
 }
 

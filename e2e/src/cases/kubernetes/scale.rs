@@ -59,7 +59,7 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<OwnManifests>
     expect_refused(kafka, "events", 3, &["controller 3 is a voter"])?;
     kafka.expect_findings(&["NodeRemovalUnfinished"])?;
     let started_at = Instant::now();
-    PageReader::resume(kafka).follow("how-to/without-helm.md#Remove nodes")?;
+    PageReader::new(kafka)?.follow("how-to/without-helm.md#Remove nodes")?;
     scale(kafka, 3, &[], started_at)?;
     kafka.expect_no_restarts(true)?;
     Ok(manifests)

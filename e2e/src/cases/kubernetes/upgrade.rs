@@ -12,7 +12,7 @@ use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
-use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
+use crate::kubernetes::production::APPLICATION;
 use crate::kubernetes::volumes::create_volumes;
 use crate::kubernetes::{SYSTEM_NAMESPACE, images};
 use crate::testbed::earlier_release::EarlierRelease;
@@ -159,8 +159,7 @@ fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     reader.run(&commands, "")?;
     kafka.expect_healthy()?;
 
-    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
-    kafka.expect_clients_running()
+    kafka.start_load("load")
 }
 
 /// Follows the upgrade guide and its rollback. Then removes webhook and signer, and installs them again.

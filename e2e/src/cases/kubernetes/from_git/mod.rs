@@ -16,7 +16,7 @@ use crate::cases::kubernetes::COMBINED_PODS;
 use crate::cases::kubernetes::from_git::delivery::Delivery;
 use crate::cases::kubernetes::scale::expect_replicas_on;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
+use crate::kubernetes::production::CLIENT_PROPERTIES;
 use crate::kubernetes::{KAFKA_VERSION, images};
 use crate::process::output_of;
 use crate::wait;
@@ -84,8 +84,7 @@ fn install(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     delivery.commit("the installation", &[], |_| {})?;
     let kafka = &*delivery.kafka;
     expect_formed(kafka)?;
-    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
-    kafka.expect_clients_running()?;
+    kafka.start_load("load")?;
     let address = format!("events-bootstrap.{}.svc.cluster.local:9092\n", kafka.namespace);
     let properties = kafka.in_application(&["/bin/busybox", "cat", CLIENT_PROPERTIES])?;
     kafka.context.verify_observed("the clients use the bootstrap address", properties.contains(&address), &properties)
@@ -156,7 +155,7 @@ fn grow_and_shrink(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     kafka.context.verify_observed("all replicas are on the remaining nodes", lagging.trim().is_empty(), &lagging)
 }
 
-fn expect_voters(kafka: &KafkaPods<'_>, count: usize) -> Result<()> {
+pub(super) fn expect_voters(kafka: &KafkaPods<'_>, count: usize) -> Result<()> {
     kafka.context.eventually(&format!("the quorum has {count} voters"), || {
         let voters = kafka.status_at("events-0", "/quorum/voters")?;
         wait::holds(voters.as_array().is_some_and(|voters| voters.len() == count), || voters.to_string())

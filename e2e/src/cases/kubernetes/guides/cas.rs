@@ -1,10 +1,10 @@
-//! The guides that rotate, restore and replace the CA, with a client outside Kubernetes.
+//! The guides that restore and replace the CA, with a client outside Kubernetes.
 
 use anyhow::Result;
 
 use crate::cases::kubernetes::getting_started::continue_with;
 use crate::cases::kubernetes::guides::clients::prepare_outside_client;
-use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
 
 const CONSUME: &str = "kcat -F librdkafka.conf -X bootstrap.servers=kafka.example.com:30100 -C -t orders -e";
@@ -13,8 +13,6 @@ const NEW_CLIENT_FILES: &str = "how-to/other-clients.md#A certificate in a Secre
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
-        let rotation = read_page("how-to/rotate-ca.md")?;
-        reader.follow_text(&rotation.replace("kraftlet rotate-ca", "kraftlet rotate-ca --quiet-period 10s"))?;
         prepare_outside_client(reader)?;
         reader.follow("how-to/other-clients.md#Node ports")?;
         restore_ca(kafka, reader)?;

@@ -47,7 +47,6 @@ END
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
-        reader.follow("how-to/applications.md")?;
         reader.follow("how-to/revoke.md#Find and revoke a certificate")?;
         reader.run("kubectl kraftlet revoke --list\n", "CN=kafka.shop")?;
         reader.follow("how-to/other-clients.md#Let others issue client certificates")?;

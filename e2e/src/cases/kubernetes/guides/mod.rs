@@ -2,7 +2,7 @@
 
 pub(super) mod clients;
 pub(super) mod cas;
-pub(super) mod changes;
+pub(super) mod gateway;
 pub(super) mod sources;
 
 use anyhow::Result;

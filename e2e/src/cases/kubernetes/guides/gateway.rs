@@ -1,4 +1,4 @@
-//! The guides that change the memory and the number of nodes, with a client behind a gateway.
+//! librdkafka at the bootstrap address, and behind a gateway.
 
 use std::io::Write;
 use std::process::Command;
@@ -11,22 +11,12 @@ use crate::cases::kubernetes::guides::clients::prepare_outside_client;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::network::NODE_IP;
-use crate::kubernetes::volumes::create_volume;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::repository;
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
         connect_librdkafka(kafka, reader)?;
-        create_volume(kafka, "events-3")?;
-        create_volume(kafka, "events-4")?;
-        reader.follow("scaling.md#Add nodes")?;
-        kafka.context.eventually("the new nodes vote", || reader.run("kubectl kraftlet status\n", "5 voters"))?;
-        reader.follow("scaling.md#Remove nodes")?;
-        reader.follow("how-to/restart-nodes.md#Change memory and CPU")?;
-        let limits =
-            "kubectl get pods -l app=events -o jsonpath='{.items[*].spec.containers[0].resources.limits.memory}'\n";
-        reader.run(limits, "1200Mi 1200Mi 1200Mi")?;
         use_gateway(kafka, reader)
     })
 }

@@ -1,0 +1,184 @@
+//! What a user does with the cluster of the tutorial, with the commands of the manual. Each step is a case, and leaves three
+//! healthy nodes to the next one.
+
+use anyhow::{Context, Result};
+use serde_json::json;
+
+use crate::cases::kubernetes::disruptions::{expect_refused, try_eviction};
+use crate::cases::kubernetes::from_git::expect_voters;
+use crate::cases::kubernetes::getting_started::{NAMESPACE, start_tutorial};
+use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
+use crate::cases::kubernetes::repairs::expect_record;
+use crate::cases::kubernetes::scale::expect_replicas_on;
+use crate::cases::kubernetes::{COMBINED_PODS, USUAL, WEIGHT, run_with_logs};
+use crate::harness::case::{CaseContext, TestCase};
+use crate::harness::journey::Journey;
+use crate::kubernetes::KubernetesCluster;
+use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::machine::FIRST_MACHINE;
+use crate::kubernetes::production::APPLICATION;
+use crate::kubernetes::volumes::create_volume;
+
+type Step = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
+
+const JOURNEY: Journey = Journey { name: "kubernetes/journey", setup: USUAL, begin };
+
+const STEPS: [(&str, Step); 9] = [
+    ("tutorial", look_at_the_cluster),
+    ("application", |_, reader| reader.follow("how-to/applications.md")),
+    ("rotate-ca", rotate_ca),
+    ("refused-eviction", refused_eviction),
+    ("one-more-node", one_more_node),
+    ("rolling-commit", rolling_commit),
+    ("renew-all", renew_all),
+    ("stop-and-start", stop_and_start),
+    ("removal", |_, reader| reader.follow("getting-started.md#6. Remove everything")),
+];
+
+/// The default of Apache's kafka-run-class.sh. The image of the tests has options for a fast start instead.
+const APACHE_JVM_OPTIONS: &str = "-server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 \
+    -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15 -Djava.awt.headless=true";
+
+pub(crate) fn cases() -> Vec<TestCase> {
+    let case = |(name, step): (&str, Step)| {
+        TestCase::step(JOURNEY, name, WEIGHT, move |context, cluster| {
+            let mut kafka = KafkaPods::in_namespace(context, cluster, NAMESPACE, COMBINED_PODS)?;
+            run_with_logs(&mut kafka, |kafka| {
+                kafka.expect_healthy()?;
+                step(kafka, &PageReader::new(kafka)?)
+            })
+        })
+    };
+    STEPS.map(case).into()
+}
+
+fn begin(context: &CaseContext<'_>, cluster: &mut KubernetesCluster) -> Result<()> {
+    let mut kafka = KafkaPods::in_namespace(context, cluster, NAMESPACE, COMBINED_PODS)?;
+    run_with_logs(&mut kafka, |kafka| start_tutorial(kafka).map(drop))
+}
+
+fn look_at_the_cluster(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.follow("getting-started.md#4. Look at the cluster")?;
+    kafka.context.eventually("doctor finds nothing critical", || reader.run("kubectl kraftlet doctor\n", ""))
+}
+
+fn renew_all(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {
+    let before = containers(kafka)?;
+    under_load(kafka, "renewal", || kafka.renew_all())?;
+    kafka.context.verify("the renewal has restarted nothing", containers(kafka)? == before)
+}
+
+fn rotate_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let published = || kafka.field("configmap", "kraftlet-trust", r"{.data.events\.crt}");
+    let old_ca = published()?;
+    let before = containers(kafka)?;
+
+    let guide =
+        read_page("how-to/rotate-ca.md")?.replace("kraftlet rotate-ca", "kraftlet rotate-ca --quiet-period 10s");
+    under_load(kafka, "rotation", || reader.follow_text(&guide))?;
+
+    kafka.context.verify("the old CA is not published", !published()?.contains(old_ca.trim()))?;
+    kafka.context.verify("the rotation has restarted nothing", containers(kafka)? == before)
+}
+
+/// The drain cordons the only machine, so the evicted pod stays down until the next eviction has been refused.
+fn refused_eviction(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {
+    let evicted = kafka.uid("events-1")?;
+    let selector = "--pod-selector=statefulset.kubernetes.io/pod-name=events-1";
+    kafka.kubectl(&["drain", FIRST_MACHINE, selector, "--delete-emptydir-data", "--timeout=300s"])?;
+
+    // The budget would refuse it too, but only the webhook names the quorum.
+    expect_refused(kafka, "events-0", "voters are caught up")?;
+
+    kafka.kubectl(&["uncordon", FIRST_MACHINE])?;
+    kafka.expect_replaced("events-1", &evicted)?;
+    kafka.context.eventually("that eviction is admitted when the first pod is back", || {
+        try_eviction(kafka, "events-0")?.require_success("the eviction").map(drop)
+    })
+}
+
+fn one_more_node(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let before = containers(kafka)?;
+    create_volume(kafka, "events-3")?;
+
+    under_load(kafka, "scaling", || {
+        reader.follow_text(&read_page("scaling.md#Add nodes")?.replace("replicas=5", "replicas=4"))?;
+        expect_voters(kafka, 4)?;
+        expect_replicas_on(kafka, &["events-3"])?;
+
+        reader.follow("scaling.md#Remove nodes")?;
+        kafka.kubectl(&["wait", "pod", "events-3", "--for=delete", "--timeout=300s"])?;
+        expect_voters(kafka, 3)
+    })?;
+
+    kafka.context.verify("the other nodes have not restarted", containers(kafka)? == before)
+}
+
+/// The commit also gives Kafka the collector and the compilers that it has in production, for all later steps.
+fn rolling_commit(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let variables = json!([{"name": "KAFKA_JVM_PERFORMANCE_OPTS", "value": APACHE_JVM_OPTIONS}]);
+    let guide = read_page("how-to/restart-nodes.md#Change memory and CPU")?;
+    let guide = guide.replace("--set ", &format!("--set-json 'env={variables}' --set "));
+    under_load(kafka, "commit", || reader.follow_text(&guide))?;
+
+    for pod in &kafka.pods {
+        let limit = kafka.field("pod", pod, "{.spec.containers[0].resources.limits.memory}")?;
+        kafka.context.verify_observed(&format!("{pod} has the new memory"), limit == "1200Mi", &limit)?;
+
+        let threads = kafka.in_kafka(pod, "busybox cat /proc/1/task/*/comm || true")?;
+        let has_all = ["G1 ", "C1 Compiler", "C2 Compiler"].iter().all(|name| threads.contains(name));
+        kafka.context.verify_observed(&format!("{pod} runs G1 and both compilers"), has_all, threads)?;
+    }
+    Ok(())
+}
+
+fn stop_and_start(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let claims = || kafka.kubectl(&["get", "pvc", "-o=jsonpath={.items[*].metadata.uid}"]);
+    let before = claims()?;
+    refuse_stops_that_delete_disks(kafka, reader)?;
+
+    let (stop, start) = split_page("how-to/stop-enlarge-remove.md#Stop and start", "To start it again")?;
+    reader.follow_text(&stop)?;
+    kafka.context.verify("the stopped cluster has its claims", claims()? == before)?;
+
+    reader.follow_text(&start)?;
+    kafka.expect_healthy()?;
+    expect_record(reader)
+}
+
+/// Gives the StatefulSet a policy that other manifests may have, and ends with the command that the refusal advises.
+fn refuse_stops_that_delete_disks(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let policy = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}});
+    kafka.kubectl(&["patch", "statefulset", "events", "-p", &policy.to_string()])?;
+
+    let stop = json!({"metadata": {"annotations": {"kraftlet.dev/stopped-replicas": "3"}}, "spec": {"replicas": 0}});
+    reader.run(&format!("! kubectl patch statefulset events -p '{stop}'\n"), "would delete the disks")?;
+
+    kafka.kubectl(&["annotate", "statefulset", "events", "kraftlet.dev/accept=ReplicasBelowSettings"])?;
+    reader.run("! kubectl scale statefulset events --replicas=2\n", "would delete the disks")?;
+    kafka.kubectl(&["annotate", "statefulset", "events", "kraftlet.dev/accept-"])?;
+
+    let refused = kafka.run_plugin(&["stop", "events", "--confirm"])?;
+    kafka.context.verify_observed("the plugin refuses the stop", refused.code() == 2, refused.output())?;
+    let advice = refused.stderr.split('`').nth(1).context("the refusal has no command")?;
+    reader.run(advice, "patched")
+}
+
+/// Does the `work` while an application produces to a new topic and consumes from it. No record may fail or be lost.
+fn under_load(kafka: &KafkaPods<'_>, topic: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    // The earlier applications stay allowed, because `rotate-ca` would wait for a client that it does not know.
+    kafka.upgrade_chart(&["settings: {clients: {allow: [{namespace: kafka, serviceAccount: '*'}]}}"])?;
+    kafka.start_load(topic)?;
+
+    work()?;
+
+    kafka.expect_healthy()?;
+    kafka.end_load(true)?;
+    kafka.kubectl(&["delete", "pod,serviceaccount", APPLICATION]).map(drop)
+}
+
+/// The ids of the containers in the three pods.
+fn containers(kafka: &KafkaPods<'_>) -> Result<Vec<String>> {
+    let path = "{.status.containerStatuses[*].containerID} {.status.initContainerStatuses[*].containerID}";
+    kafka.pods.iter().map(|pod| kafka.field("pod", pod, path)).collect()
+}
