@@ -34,7 +34,7 @@ const MANUAL: &str = "membership: {controllers: manual}\n";
 const CONDITIONS_UNDER_LOAD: &[&str] = &["SuperUsersFromOtherCa"];
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![case("4.4.0"), case("3.9.2"), dedicated(), migration(), new_disk()]
+    vec![combined("4.4.0"), combined("3.9.2"), dedicated(), migration(), new_disk()]
 }
 
 /// The shortest change of the voters: the agents remove one voter and add one, and need not wait for other agents.
@@ -52,7 +52,7 @@ fn new_disk() -> TestCase {
     })
 }
 
-fn case(release: &'static str) -> TestCase {
+fn combined(release: &'static str) -> TestCase {
     let spec = ClusterSpec::new(release, NodeLayout::Combined).quorum(QuorumType::Dynamic);
     // Two more for the added nodes, and two for the clients.
     TestCase::standalone(CaseTag::Kafka, format!("kafka/membership/{release}"), spec.nodes() + 4, move |context| {
@@ -86,18 +86,17 @@ fn dedicated() -> TestCase {
     })
 }
 
-/// A static quorum becomes dynamic, and then grows and shrinks.
+/// A static quorum becomes dynamic, and then replaces a voter.
 fn migration() -> TestCase {
     let spec = ClusterSpec::new("4.3.1", NodeLayout::Combined);
-    TestCase::standalone(CaseTag::Kafka, "kafka/membership/from-static", spec.nodes() + 4, move |context| {
+    TestCase::standalone(CaseTag::Kafka, "kafka/membership/from-static", spec.nodes() + 2, move |context| {
         let mut loaded = ClusterUnderLoad::start(TestCluster::from_spec(context.testbed, &context.folder, &spec)?)?;
         let agent = loaded.cluster.first_broker()?.agent()?;
         agent.expect_order_result(context, "/v1/dynamic-quorum", "the quorum is dynamic")?;
         loaded.cluster.set_formed()?;
         loaded.cluster.edit_settings(|text| text + "quorum: {type: dynamic}\n")?;
         loaded.cluster.pods().iter().try_for_each(|pod| loaded.restart_pod(pod))?;
-        add_controllers(context, &mut loaded, ADDED_PODS)?;
-        remove_nodes(context, &mut loaded.cluster)?;
+        replace_disk(context, &mut loaded.cluster, CONDITIONS_UNDER_LOAD)?;
         loaded.stop_workload_allowing_interruptions(context).map(drop)
     })
 }

@@ -20,13 +20,7 @@ const SECRET: &str = "events-node-tls";
 const SHORT_LIFETIME_S: u32 = 600;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    kafka.pki.root("ca")?;
-    kafka.pki.root("next")?;
-    kafka.create_node_leaf("ca", "node", LeafValidity::Seconds(SHORT_LIFETIME_S))?;
-    kafka.create_client_leaf("ca")?;
-    kafka.write_leaf_secret(SECRET, "node", &["ca"])?;
-    kafka.install_chart(&[NODE_SECRET])?;
-    kafka.expect_all_present(&kafka.fingerprint("node")?)?;
+    start(kafka)?;
     kafka.restrict_permissions()?;
     kafka.expect_plugin_succeeds(&["status"])?;
     kafka.expect_plugin_succeeds(&["doctor"])?;
@@ -45,6 +39,25 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.expect_no_restarts(false)?;
     kafka.stop_clients()?;
     kafka_killed(kafka)
+}
+
+/// What depends most on the release of Kubernetes: the sidecar, a mounted Secret, and evictions.
+pub(super) fn renew_and_evict(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    start(kafka)?;
+    kafka.start_clients(&["ca", "next"])?;
+    renewals(kafka)?;
+    evictions(kafka)?;
+    kafka.stop_clients()
+}
+
+fn start(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.pki.root("ca")?;
+    kafka.pki.root("next")?;
+    kafka.create_node_leaf("ca", "node", LeafValidity::Seconds(SHORT_LIFETIME_S))?;
+    kafka.create_client_leaf("ca")?;
+    kafka.write_leaf_secret(SECRET, "node", &["ca"])?;
+    kafka.install_chart(&[NODE_SECRET])?;
+    kafka.expect_all_present(&kafka.fingerprint("node")?)
 }
 
 /// The last line of the log in the finding shows that the log of the ended container was read.
@@ -103,6 +116,15 @@ fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "pod", &leader, "--wait=false"])?;
     kafka.expect_replaced(&leader, &before)?;
 
+    evictions(kafka)?;
+
+    let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
+    kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
+    kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=900s"])?;
+    kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))
+}
+
+fn evictions(kafka: &KafkaPods<'_>) -> Result<()> {
     let before = kafka.uid("events-0")?;
     kafka.context.eventually("the eviction of events-0 is admitted", || {
         kafka.evict("events-0", "")?.require_success("the eviction of events-0")
@@ -110,12 +132,7 @@ fn restarts(kafka: &KafkaPods<'_>) -> Result<()> {
     let second = kafka.evict("events-1", "")?;
     let rejected = !second.status.success() && second.output().contains("pod events-1 cannot stop yet");
     kafka.context.verify_observed("the eviction of a second pod is rejected", rejected, second.output())?;
-    kafka.expect_replaced("events-0", &before)?;
-
-    let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
-    kafka.kubectl(&["rollout", "restart", "statefulset/events"])?;
-    kafka.kubectl(&["rollout", "status", "statefulset/events", "--timeout=900s"])?;
-    kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))
+    kafka.expect_replaced("events-0", &before)
 }
 
 /// Changes a property by hand, so that no pod restarts. Then interrupts `kubectl kraftlet restart`, and runs it again.

@@ -127,7 +127,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         },
         case(OLDEST, "oldest/chart", &[], chart::run).needs([GO]),
         case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
-        case(OLDEST, "oldest/combined", COMBINED_PODS, combined::run),
+        case(OLDEST, "oldest/combined", COMBINED_PODS, combined::renew_and_evict),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),
         case(NEWEST, "pod-certificates", COMBINED_PODS, pod_certificates::run),
         before_installation(NEWEST, "guides-of-sources", COMBINED_PODS, guides::sources::run),

@@ -1,5 +1,5 @@
 //! A series of commits to the values of the chart, on three machines and while clients produce and consume. Only what
-//! must restart restarts, and no record is lost. Each tool also gets some rarer changes.
+//! must restart restarts, and no record is lost. Helm gets the usual commits, and each tool some rarer ones.
 
 mod repository;
 mod delivery;
@@ -24,7 +24,8 @@ use crate::wait;
 const FIRST_RELEASE: &str = "4.3.1";
 
 pub(super) fn with_flux(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let delivery = &mut usual_commits(kafka, DeliveryTool::Flux)?;
+    let delivery = &mut start(kafka, DeliveryTool::Flux, KAFKA_VERSION)?;
+    typo_and_revert(delivery)?;
     rare_changes::revert_bad_commits(delivery)?;
     rename_config_map(delivery)?;
     end_load(delivery)?;
@@ -32,7 +33,7 @@ pub(super) fn with_flux(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 pub(super) fn with_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let delivery = &mut usual_commits(kafka, DeliveryTool::Helm)?;
+    let delivery = &mut usual_commits(kafka)?;
     rare_changes::upgrade_after_plugin(delivery)?;
     rename_config_map(delivery)?;
     end_load(delivery)?;
@@ -49,9 +50,9 @@ pub(super) fn with_argo(kafka: &mut KafkaPods<'_>) -> Result<()> {
     argo::delete_application(delivery)
 }
 
-fn usual_commits<'a, 'b>(kafka: &'a mut KafkaPods<'b>, tool: DeliveryTool) -> Result<Delivery<'a, 'b>> {
+fn usual_commits<'a, 'b>(kafka: &'a mut KafkaPods<'b>) -> Result<Delivery<'a, 'b>> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, FIRST_RELEASE)?)?;
-    let mut delivery = start(kafka, tool, FIRST_RELEASE)?;
+    let mut delivery = start(kafka, DeliveryTool::Helm, FIRST_RELEASE)?;
     add_client(&mut delivery)?;
     typo_and_revert(&mut delivery)?;
     change_property(&mut delivery)?;
