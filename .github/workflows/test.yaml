@@ -34,7 +34,7 @@ jobs:
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check advisories
-      # The default run makes no release build.
+      # .ci/run makes no release build.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh --only release-binary
 
   # Real Kafka and Kubernetes. The cases in pods need root and micromamba. With CI=true, a skipped case fails the run.
@@ -61,7 +61,12 @@ jobs:
           path: ~/.cache/kraftlet
           key: kraftlet-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'e2e/kubernetes/*/go.sum', 'e2e/java/pom.xml') }}
           restore-keys: kraftlet-
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh ${OPTIONS:+"$OPTIONS"} --part ${{ matrix.part }} --parts ${{ strategy.job-total }}
+      - if: ${{ !inputs.options }}
+        run: sudo env "HOME=$HOME" "PATH=$PATH" CI=true bash .ci/run
+      - if: inputs.options
+        run: |
+          read -r -a options <<<"$OPTIONS"
+          sudo env "HOME=$HOME" "PATH=$PATH" CI=true ./e2e/test.sh "${options[@]}" --part ${{ matrix.part }} --parts ${{ strategy.job-total }}
         env:
           OPTIONS: ${{ inputs.options }}
       - name: Make the cache readable for the action that saves it

@@ -1,4 +1,4 @@
-# Runs the gate of a release each week. The random faults draw new seeds in each run, and print them.
+# Runs all cases at their full size each week. The random faults draw new seeds in each run, and print them.
 name: weekly
 
 on:
@@ -13,7 +13,7 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
     with:
-      options: --all
+      options: --all --full-size
 
   # The only test with kind, Docker and the real image of Kafka.
   tutorial:
