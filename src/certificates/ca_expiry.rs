@@ -39,7 +39,7 @@ pub fn ca_expiry(
     let mut cas = pki::issuers_above(bundle.leaf(), bundle.intermediates(), &trusted);
     if cas.len() > 1 {
         // Public CAs have kept an expired cross-certificate at the end of their chains. Clients trust that CA itself.
-        cas.pop_if(|last| last.not_after() < now && !trusted.contains(last));
+        cas.pop_if(|last| last.not_after() < now && !last.is_self_issued() && !trusted.contains(last));
     }
     if location == CaLocation::Signer {
         cas.retain(|ca| ca.not_after() < now || !has_successor(ca, bundle.anchors()));
@@ -156,6 +156,14 @@ mod tests {
         short.not_before = day(373).into();
         let issuer = root.sign(short);
         assert_eq!(deadline(&bundle(&issuer, &[&issuer], &[&root]), day(374)), Some(day(400)));
+    }
+
+    #[test]
+    fn root_in_the_chain_is_reported_after_its_end() {
+        let root = root("root", 400);
+        let issuer = root.sign(params("issuer", 3650));
+        let bundle = bundle(&issuer, &[&issuer, &root], &[&issuer]);
+        assert_eq!([deadline(&bundle, day(399)), deadline(&bundle, day(401))], [Some(day(400)); 2]);
     }
 
     #[test]
