@@ -1,7 +1,8 @@
 //! `kraftlet renew` and `kraftlet forget-old-trust`: send an order to agents, and wait until each is done.
 //!
 //! If a renewal fails, only one node should be affected. So the other agents get the order when the first one has
-//! reported success. They get it at once, so that the time does not grow with the number of nodes.
+//! reported success. They get it at once, so that the time does not grow with the number of nodes. A leaf of a new
+//! CA is installed only when the others trust that CA, so they also get the order when the first one waits for that.
 //!
 //! This file does I/O.
 
@@ -110,16 +111,43 @@ pub async fn send_to_each(
     keep_going: bool,
 ) -> Result<(), CommandError> {
     let bar = progress_bar(agents.len());
-    let (first, others) = agents.split_at(agents.len().min(usize::from(!keep_going)));
-    let mut result = send_to_all(first, order, timeout, &bar).await;
-    if result.is_ok() {
-        result = send_to_all(others, order, timeout, &bar).await;
-    } else if !others.is_empty() {
-        let skipped = Vec::from_iter(others.iter().map(|one| one.name.as_str()));
-        print_line(&bar, &format!("skipped: {}", skipped.join(", ")));
-    }
+    let result = match agents {
+        [first, others @ ..] if !keep_going && !others.is_empty() => {
+            send_to_one_first(first, others, order, timeout, &bar).await
+        }
+        _ => send_to_all(agents, order, timeout, &bar).await,
+    };
     bar.finish_and_clear();
     result
+}
+
+async fn send_to_one_first(
+    first: &SelectedAgent,
+    others: &[SelectedAgent],
+    order: &OrderKind,
+    timeout: Option<Duration>,
+    bar: &ProgressBar,
+) -> Result<(), CommandError> {
+    let names = Vec::from_iter(others.iter().map(|one| one.name.as_str()));
+    let skip_others = |_: &CommandError| print_line(bar, &format!("skipped: {}", names.join(", ")));
+
+    bar.set_message(first.name.clone());
+    let number = send(first, order).await.inspect_err(skip_others)?;
+    let Some(limit) = timeout else {
+        print_line(bar, &accepted_line(first, number));
+        return send_to_all(others, order, timeout, bar).await;
+    };
+
+    let status = wait_until(first, number, limit, bar, Some(Reason::NewCaNotTrusted)).await.inspect_err(skip_others)?;
+    if status.state == OrderState::Done {
+        print_line(bar, &count_as_done(first, &status, bar));
+        return send_to_all(others, order, timeout, bar).await;
+    }
+
+    send_to_all(others, order, timeout, bar).await?;
+    let status = wait_until_done(first, number, limit, bar).await?;
+    print_line(bar, &count_as_done(first, &status, bar));
+    Ok(())
 }
 
 async fn send_to_all(
@@ -146,13 +174,21 @@ async fn send_to_one(
     timeout: Option<Duration>,
     bar: ProgressBar,
 ) -> Result<String, CommandError> {
-    let name = &agent.name;
-    bar.set_message(name.clone());
+    bar.set_message(agent.name.clone());
     let number = send(&agent, &order).await?;
-    let Some(timeout) = timeout else { return Ok(format!("{name}: accepted as order {number}")) };
-    let OrderStatus { reason, message, .. } = wait_until_done(&agent, number, timeout, &bar).await?;
+    let Some(timeout) = timeout else { return Ok(accepted_line(&agent, number)) };
+    let status = wait_until_done(&agent, number, timeout, &bar).await?;
+    Ok(count_as_done(&agent, &status, &bar))
+}
+
+fn accepted_line(agent: &SelectedAgent, number: u64) -> String {
+    format!("{}: accepted as order {number}", agent.name)
+}
+
+/// Returns a line with the result.
+fn count_as_done(agent: &SelectedAgent, status: &OrderStatus, bar: &ProgressBar) -> String {
     bar.inc(1);
-    Ok(format!("{name}: {reason}: {message}"))
+    format!("{}: {}: {}", agent.name, status.reason, status.message)
 }
 
 /// Returns the number of the order.
@@ -163,10 +199,21 @@ pub async fn send(agent: &SelectedAgent, order: &OrderKind) -> Result<u64, Comma
 
 /// An order that has failed or was refused is an error.
 pub async fn wait_until_done(
+    agent: &SelectedAgent,
+    number: u64,
+    timeout: Duration,
+    bar: &ProgressBar,
+) -> Result<OrderStatus, CommandError> {
+    wait_until(agent, number, timeout, bar, None).await
+}
+
+/// As [`wait_until_done`], but also returns an order that is running with the reason `enough`.
+async fn wait_until(
     SelectedAgent { name, address }: &SelectedAgent,
     number: u64,
     timeout: Duration,
     bar: &ProgressBar,
+    enough: Option<Reason>,
 ) -> Result<OrderStatus, CommandError> {
     let deadline = Instant::now() + timeout;
     let mut pause = FIRST_POLL_INTERVAL;
@@ -181,6 +228,7 @@ pub async fn wait_until_done(
                     |exit| CommandError::new(exit, Reason::OrderFailed, format!("{name}: {message} ({reason})"));
                 match state {
                     OrderState::Done => return Ok(status),
+                    OrderState::Running if enough.is_some_and(|enough| *reason == enough) => return Ok(status),
                     OrderState::Failed => return Err(failure(Exit::Retryable)),
                     OrderState::Refused => return Err(failure(Exit::ActionRequired)),
                     OrderState::Running | OrderState::Unknown if is_last => {

@@ -17,7 +17,8 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         reader.follow("how-to/other-clients.md#Node ports")?;
         restore_ca(kafka, reader)?;
         change_to_own_ca(reader)?;
-        reader.follow("how-to/back-up-and-restore.md#Order a new CA")
+        reader.follow("how-to/back-up-and-restore.md#Order a new CA")?;
+        kafka.renew_all()
     })
 }
 
