@@ -3,7 +3,7 @@
 //! This file does I/O.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -65,6 +65,8 @@ pub(crate) struct NodeState {
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
+    /// The certificates whose source may have a new CA, from the peer loop for the renewal loops.
+    pub doubtful_certificates: watch::Sender<BTreeSet<String>>,
     /// From the startup loop for the peer loop.
     pub own_vitals: Cell<VitalSigns>,
     /// Each loop has its own heartbeat in it.
@@ -93,6 +95,7 @@ impl NodeState {
             scale_down_policy: watch::Sender::default(),
             rights: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
+            doubtful_certificates: watch::Sender::default(),
             own_vitals: Cell::default(),
             watchdog: Watchdog::default(),
         }

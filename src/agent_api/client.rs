@@ -85,8 +85,12 @@ const MAX_PEER_BYTES: usize = 2 * MAX_STOP_REPORT_BYTES;
 impl AgentError {
     /// Whether the response to the TLS handshake was not TLS. A wrong certificate is another error.
     fn is_from_port_without_tls(&self) -> bool {
-        let Self::NotAuthenticated { source, .. } = self else { return false };
-        matches!(source.get_ref().and_then(|inner| inner.downcast_ref()), Some(rustls::Error::InvalidMessage(_)))
+        matches!(self.tls_error(), Some(rustls::Error::InvalidMessage(_)))
+    }
+
+    pub fn tls_error(&self) -> Option<&rustls::Error> {
+        let Self::NotAuthenticated { source, .. } = self else { return None };
+        source.get_ref()?.downcast_ref()
     }
 
     /// Whether the agent does not have the path, as one of an earlier release.

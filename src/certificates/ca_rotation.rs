@@ -21,6 +21,8 @@
 //!   same leaves and needs no stages.
 //! - The node waits for unreachable peers, lists their names, and has no time limit: nothing breaks while both CAs
 //!   are trusted. A node that is gone for good is no longer a peer once it is removed from the settings.
+//! - A new pod is the exception: if the source has dropped the old CA, it is locked out until the leaves are replaced.
+//!   Then only peers whose listeners respond are waited for. The others ask their source when they meet the new CA.
 //!
 //! Without kraftlet's SSL engine, Kafka's raft client keeps the stores that it loaded at start (KAFKA-20025). Then a
 //! peer trusts a CA only when all its channels do, and the stages wait for restarts that a person triggers.
@@ -72,6 +74,8 @@ pub struct CaRotationPeer {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerTrustReport {
+    /// The anchors in its truststore, which Kafka may not have loaded yet.
+    pub installed: AnchorFingerprints,
     /// The anchors that all channels of the node trust now, including the raft client.
     pub trusted: AnchorFingerprints,
     /// For each leaf that a channel uses, or that the agent could roll back to, the anchors under which it verifies.
@@ -170,7 +174,15 @@ pub fn next_rotation_step(situation: &CaRotationObservation, now: SystemTime) ->
 }
 
 fn plan_leaf_of_new_ca(situation: &CaRotationObservation, next: &AnchorFingerprints) -> CaRotationStep {
-    let not_ready: Vec<_> = situation.peers.iter().filter(|peer| !peer.trusts(next, situation.reload)).collect();
+    let mut not_ready: Vec<_> = situation.peers.iter().filter(|peer| !peer.trusts(next, situation.reload)).collect();
+
+    // Without the engine, a peer that is left behind would need a restart.
+    if situation.reload == ReloadSetting::Engine
+        && situation.peers.iter().any(|peer| peer.is_locked_out(situation, next))
+    {
+        not_ready.retain(|peer| !peer.presented_leaves.is_empty());
+    }
+
     if not_ready.is_empty() {
         return CaRotationStep::InstallLeaf;
     }
@@ -234,6 +246,14 @@ impl CaRotationPeer {
         // With the SSL engine all channels use one file and check it at each handshake, so one listener proves it for
         // all. Without it a listener proves nothing about the raft client.
         is_reported || reload == ReloadSetting::Engine && self.accepts_leaf
+    }
+
+    /// Whether the peer refuses the installed leaf of this node, and would accept the `next` one.
+    fn is_locked_out(&self, situation: &CaRotationObservation, next: &AnchorFingerprints) -> bool {
+        let Some((report, leaf)) = self.report.as_ref().zip(situation.installed_leaf.as_ref()) else { return false };
+        // An anchor that this node does not have may be another certificate of the old CA.
+        let are_all_known = report.installed.iter().all(|anchor| situation.installed_anchors.contains_key(anchor));
+        are_all_known && intersects(&report.installed, next) && !intersects(&report.installed, leaf)
     }
 
     /// Whether all leaves that the peer reports and presents verify under `anchors`.
@@ -320,7 +340,8 @@ mod tests {
 
     fn peer(name: &str, trusted: &[&str], leaf: &str) -> CaRotationPeer {
         let leaves = vec![anchors(&[leaf])];
-        let report = Some(PeerTrustReport { trusted: anchors(trusted), leaves: leaves.clone() });
+        let report =
+            Some(PeerTrustReport { installed: anchors(trusted), trusted: anchors(trusted), leaves: leaves.clone() });
         CaRotationPeer { name: name.to_owned(), report, accepts_leaf: false, presented_leaves: leaves }
     }
 
@@ -412,8 +433,11 @@ mod tests {
     fn old_leaf_of_raft_client_keeps_old_ca() {
         let both = [OLD, NEW];
         let mut behind = peer("kafka-1", &both, NEW);
-        behind.report =
-            Some(PeerTrustReport { trusted: anchors(&both), leaves: vec![anchors(&[NEW]), anchors(&[OLD])] });
+        behind.report = Some(PeerTrustReport {
+            installed: anchors(&both),
+            trusted: anchors(&both),
+            leaves: vec![anchors(&[NEW]), anchors(&[OLD])],
+        });
         let mut leaving = situation(&both, &[NEW], NEW, &[behind]);
         check(&leaving, &waits(CaRotationStage::PeersUseOldCa, &["kafka-1"]));
         leaving.reload = ReloadSetting::AdminApi;
@@ -430,6 +454,22 @@ mod tests {
         unreachable.report = None;
         let moving = with_next(situation(&both, &[NEW], OLD, &[unreachable]), &[NEW]);
         check(&moving, &waits(CaRotationStage::PeersDoNotTrustNewCa, &["kafka-1"]));
+    }
+
+    #[test]
+    fn locked_out_pod_ends_the_wait_for_a_stopped_peer() {
+        let both = [OLD, NEW];
+        let stopped = CaRotationPeer { report: None, presented_leaves: Vec::new(), ..peer("kafka-2", &[], OLD) };
+        let beside = |trusted: &[&str], other: &CaRotationPeer| {
+            with_next(situation(&both, &[NEW], OLD, &[peer("kafka-1", trusted, NEW), other.clone()]), &[NEW])
+        };
+        check(&beside(&[NEW], &stopped), &CaRotationStep::InstallLeaf);
+
+        let wait = waits(CaRotationStage::PeersDoNotTrustNewCa, &["kafka-2"]);
+        check(&beside(&both, &stopped), &wait);
+        check(&beside(&[NEW, "unknown"], &stopped), &wait);
+        check(&beside(&[NEW], &peer("kafka-2", &[OLD], OLD)), &wait);
+        check(&CaRotationObservation { reload: ReloadSetting::AdminApi, ..beside(&[NEW], &stopped) }, &wait);
     }
 
     #[test]

@@ -44,6 +44,9 @@ pub enum RenewalEvent {
     SourceChanged,
     /// A person ordered a renewal. It starts now, whatever the schedule, pending retries and earlier rejections.
     Ordered,
+    /// The source is asked now, without a wait for the slot of this node. Unlike an order, this installs no leaf that was
+    /// rolled back or is outdated.
+    PeerHasOtherCa,
     /// The CA rotation requires another truststore on this node; see [`crate::certificates::ca_rotation`].
     TruststoreDue,
     /// The result of the task with this number. It is ignored for any task but the latest.

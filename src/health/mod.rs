@@ -21,7 +21,7 @@ pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_
 pub use node_health::{LASTING_START_REFUSALS, NodeHealth, START_REFUSALS};
 pub use order::{OrderResult, OrderState, OrderStatus};
 pub use peer_status::{
-    FormationReport, PeerCertificate, PeerStatus, parse_certificates, parse_formation, parse_peer_status,
+    AwaitedTrust, FormationReport, PeerCertificate, PeerStatus, parse_certificates, parse_formation, parse_peer_status,
     render_peer_status,
 };
 pub use pod_events::{EventType, MAX_EVENTS, PodEvent, may_be_kafka_restart, new_events};

@@ -3,8 +3,8 @@
 //! A peer may have another release. Each part is parsed alone, so that no other key or value can hide it. If a peer's
 //! announced stop were missed, two nodes could stop at the same time during an upgrade.
 
-use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::base::Reason;
@@ -29,6 +29,14 @@ pub struct PeerStatus {
     pub broken_links: Vec<PeerLink>,
     /// Whether the peer has the condition `MetadataLost`.
     pub reports_loss: bool,
+    pub awaited_trust: Vec<AwaitedTrust>,
+}
+
+/// A peer has a leaf of a new CA for this certificate, and waits until this pod trusts that CA.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitedTrust {
+    pub certificate: BoundedText,
+    pub pod: BoundedText,
 }
 
 /// What an agent needs to know of a peer's certificate in a CA rotation.
@@ -42,8 +50,15 @@ pub struct PeerCertificate {
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerTrust {
+    #[serde(default)]
+    pub anchors: Vec<PeerAnchor>,
     pub loaded_anchors: Vec<Fingerprint>,
     pub needed_anchors: Option<Vec<Fingerprint>>,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub struct PeerAnchor {
+    pub fingerprint: Fingerprint,
 }
 
 /// What the webhook needs to record that a cluster has formed.
@@ -110,6 +125,12 @@ struct LossField {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AwaitedTrustField {
+    awaited_trust: Vec<AwaitedTrust>,
+}
+
+#[derive(Deserialize)]
 struct NodeField {
     node: NodeIdField,
 }
@@ -131,6 +152,9 @@ struct CertificatesField {
 /// A peer that reaches no node would otherwise cost each agent memory for the whole cluster.
 const MAX_BROKEN_LINKS: usize = 8;
 
+/// Further pods are named when these trust the new CA.
+const MAX_AWAITED_PODS: usize = 8;
+
 impl PeerStatus {
     pub fn of_shutdown(shutdown: PeerShutdownPhase) -> Self {
         Self {
@@ -141,6 +165,7 @@ impl PeerStatus {
             vitals: VitalSigns::default(),
             broken_links: Vec::new(),
             reports_loss: false,
+            awaited_trust: Vec::new(),
         }
     }
 }
@@ -160,6 +185,7 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
         "vitals": vitals,
         "peers": peers,
         "metadataLost": is_lost,
+        "awaitedTrust": awaited_trust(snapshot),
     })
     .to_string()
 }
@@ -188,7 +214,29 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
     let node_id = from_json_bytes(bytes, &[]).ok().map(|NodeField { node }| node.node_id);
     let links = from_json_bytes(bytes, &[]).map(|PeersField { peers }| peers).unwrap_or_default();
     let reports_loss = from_json_bytes(bytes, &[]).is_ok_and(|LossField { metadata_lost }| metadata_lost);
-    Ok(PeerStatus { shutdown, node_id, quorum, broker, vitals, broken_links: broken_links(&links), reports_loss })
+    let awaited = from_json_bytes(bytes, &[]).map(|AwaitedTrustField { awaited_trust }| awaited_trust);
+    let awaited_trust = awaited.into_iter().flatten().take(MAX_AWAITED_PODS).collect();
+    Ok(PeerStatus {
+        shutdown,
+        node_id,
+        quorum,
+        broker,
+        vitals,
+        broken_links: broken_links(&links),
+        reports_loss,
+        awaited_trust,
+    })
+}
+
+fn awaited_trust(snapshot: &Snapshot) -> Vec<AwaitedTrust> {
+    let mut awaited = Vec::new();
+    for certificate in snapshot.certificates.iter().filter(|one| one.trust.stage == Reason::NewCaNotTrusted) {
+        for pod in &certificate.trust.waits_for {
+            awaited.push(AwaitedTrust { certificate: certificate.name.clone(), pod: pod.clone() });
+        }
+    }
+    awaited.truncate(MAX_AWAITED_PODS);
+    awaited
 }
 
 fn broken_links(links: &[PeerLink]) -> Vec<PeerLink> {

@@ -45,6 +45,7 @@ pub use java_rules::{check_java_rules, java_parse_defect};
 pub use jks::JksStore;
 pub use key_kind::{KeyAlgorithm, KeyKind};
 pub use path::{ChainVerifyError, MAX_INTERMEDIATES, verify_chain};
+pub use peer_verifier::is_unknown_ca;
 pub(crate) use pem::pem_blocks;
 pub use private_key::PrivateKey;
 pub use serial::{CertificateSerial, holder_digits, read_stamp};

@@ -8,6 +8,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, PeerMisbehaved, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+use crate::base::{HasReason, Reason};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::hostname::Host;
 use crate::pki::path::{ChainVerifyError, verify_chain};
@@ -73,6 +74,12 @@ impl ServerCertVerifier for PeerVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+/// Whether a handshake has failed because no trust anchor has signed the server's chain. One may have the issuer's name.
+pub fn is_unknown_ca(error: &Error) -> bool {
+    let Error::Other(OtherError(cause)) = error else { return *error == CertificateError::UnknownIssuer.into() };
+    cause.downcast_ref::<ChainVerifyError>().is_some_and(|cause| cause.reason() == Reason::ChainSignatureInvalid)
 }
 
 fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {

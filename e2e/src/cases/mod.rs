@@ -21,6 +21,7 @@ pub(crate) mod logins;
 pub(crate) mod kafka_tools;
 pub(crate) mod rights;
 pub(crate) mod certificates;
+pub(crate) mod changed_ca;
 pub(crate) mod certificate_oracle;
 pub(crate) mod crl_oracle;
 pub(crate) mod old_clients;
@@ -109,6 +110,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         rights::cases(),
         property_oracle::cases(),
         certificates::cases(),
+        changed_ca::cases(),
         certificate_oracle::cases(),
         crl_oracle::cases(),
         old_clients::cases(),

@@ -298,6 +298,7 @@ pub fn step_renewal(
         RenewalEvent::Tick => {}
         RenewalEvent::SourceChanged => state.source_changed(policy, now),
         RenewalEvent::Ordered => state.order = RenewalOrderState::Given,
+        RenewalEvent::PeerHasOtherCa => state.source_fetch_at = Some(now),
         RenewalEvent::TruststoreDue => {
             state.is_truststore_due = true;
             state.truststore_at.get_or_insert(now);

@@ -11,6 +11,7 @@ use crate::agent::ClusterEndpoints;
 use crate::base::network::{DialError, resolve_address};
 use crate::base::{HasReason, Reason, error_chain};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeId};
+use crate::pki::is_unknown_ca;
 use crate::program::run_concurrently;
 use crate::quorum::{PeerLink, StopFinding};
 
@@ -98,6 +99,10 @@ async fn request_versions(
 }
 
 fn listener_failure(error: &ConnectionError) -> StopFinding {
-    let is_down = matches!(error, ConnectionError::Dial(DialError::ConnectionRefused { .. }));
-    StopFinding::new(if is_down { Reason::KafkaNotRunning } else { error.reason() }, error_chain(error))
+    let reason = match error {
+        ConnectionError::Dial(DialError::ConnectionRefused { .. }) => Reason::KafkaNotRunning,
+        _ if error.tls_error().is_some_and(is_unknown_ca) => Reason::IssuerNotTrusted,
+        _ => error.reason(),
+    };
+    StopFinding::new(reason, error_chain(error))
 }

@@ -103,6 +103,12 @@ impl PeerLoop {
         let reports = self.queries.query(&self.context, selected).await;
         let responded = reports.stops.iter().map(|stop| stop.node_id).collect();
         self.queried_at = Some(began);
+
+        let doubtful = reports.doubtful_certificates(&self.context);
+        if !doubtful.is_empty() {
+            self.context.state.doubtful_certificates.send_replace(doubtful);
+        }
+
         let all = peers(&self.context);
         let mut stop_check = self.stop_check.borrow_mut();
         for node in selected {

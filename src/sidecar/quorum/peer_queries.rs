@@ -3,7 +3,7 @@
 //!
 //! This file does I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
@@ -14,10 +14,12 @@ use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::network::DialError;
 use crate::base::{HasReason, Reason, error_chain, steady_now};
 use crate::cluster::{ClusterNode, ProcessRoles};
-use crate::health::PeerStatus;
+use crate::health::{AwaitedTrust, PeerStatus};
 use crate::kafka::NodeId;
+use crate::pki::is_unknown_ca;
 use crate::program::run_concurrently;
 use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer, VitalSigns};
+use crate::reload::ListenerPurpose;
 use crate::sidecar::quorum::listener_checks::ListenerChecks;
 
 /// The result of one query of some peers. A peer that is down has only its link.
@@ -32,6 +34,9 @@ pub struct PeerReports {
     pub unknown: Vec<UnknownPeer>,
     /// The peers that report `MetadataLost`.
     pub with_loss: Vec<NodeId>,
+    /// Whether an agent has presented a leaf of a CA that this node does not trust. Its Kafka may not run yet.
+    pub has_agent_of_other_ca: bool,
+    pub awaited_trust: Vec<AwaitedTrust>,
 }
 
 #[derive(Default)]
@@ -112,10 +117,12 @@ impl PeerReports {
                 self.quorums.extend(status.quorum.map(|quorum| (node_id, quorum)));
                 self.with_loss.extend(status.reports_loss.then_some(node_id));
                 self.links_of_peers.insert(node_id, status.broken_links);
+                self.awaited_trust.extend(status.awaited_trust);
             }
             // A NetworkPolicy can refuse a connection too, so only a Kafka that refuses as well shows that the pod is down.
             Err(error) if is_refused(&error) && link.is_down() => {}
             Err(error) => {
+                self.has_agent_of_other_ca |= error.tls_error().is_some_and(is_unknown_ca);
                 let cause = error_chain(&error);
                 if !is_kafka_checked && !is_refused(&error) {
                     link.failure = Some(StopFinding::new(agent_failure_reason(&error), &cause));
@@ -123,6 +130,20 @@ impl PeerReports {
                 self.unknown.push(UnknownPeer { node_id, roles, cause });
             }
         }
+    }
+
+    /// The certificates whose source may have a new CA: those for which a peer awaits the trust of this node, and those
+    /// between nodes if any node does not trust another one.
+    pub(crate) fn doubtful_certificates(&self, context: &SidecarContext) -> BTreeSet<String> {
+        let awaited = self.awaited_trust.iter().filter(|awaited| awaited.pod.as_str() == context.pod);
+        let mut names = BTreeSet::from_iter(awaited.map(|awaited| awaited.certificate.to_string()));
+
+        let links = self.links.values().chain(self.links_of_peers.values().flatten());
+        let mut failures = links.filter_map(|link| link.failure.as_ref());
+        if self.has_agent_of_other_ca || failures.any(|failure| failure.reason == Reason::IssuerNotTrusted) {
+            names.extend(certificates_between_nodes(context));
+        }
+        names
     }
 
     /// Gives a failure to each peer that responds, but is far slower than the other nodes.
@@ -135,6 +156,18 @@ impl PeerReports {
     }
 }
 
+/// A dedicated broker has no controller listener, but connects to those of others.
+fn certificates_between_nodes(context: &SidecarContext) -> Vec<String> {
+    let channels = &context.channels;
+    let for_brokers = channels.listeners.iter().filter(|listener| listener.purpose == ListenerPurpose::Brokers);
+    let for_controllers = channels.controller_listener.iter().map(|(name, _)| name);
+    let listeners = Vec::from_iter(for_brokers.map(|listener| &listener.name).chain(for_controllers));
+
+    let profiles = context.certificate_stores.iter().map(|stores| stores.profile());
+    let used = profiles.filter(|profile| profile.listeners.iter().any(|name| listeners.contains(&name)));
+    used.map(|profile| profile.name.clone()).collect()
+}
+
 fn is_refused(error: &AgentError) -> bool {
     matches!(error, AgentError::Unreachable(DialError::ConnectionRefused { .. }))
 }
@@ -143,6 +176,7 @@ fn is_refused(error: &AgentError) -> bool {
 fn agent_failure_reason(error: &AgentError) -> Reason {
     match error {
         AgentError::Unreachable(dial_error) => dial_error.reason(),
+        _ if error.tls_error().is_some_and(is_unknown_ca) => Reason::IssuerNotTrusted,
         AgentError::NotAuthenticated { .. } => Reason::TlsHandshakeFailed,
         _ => Reason::PeerNotResponding,
     }

@@ -7,5 +7,6 @@ pub(super) mod publish_renewal;
 pub(super) mod rotation_planner;
 pub(super) mod open_orders;
 pub(super) mod revocation_watch;
+pub(super) mod peer_ca_watch;
 pub(super) mod renewal_loop;
 pub(super) mod channel_loop;

@@ -20,6 +20,7 @@ use crate::certificates::{
 };
 use crate::sidecar::tls::file_watch::FileWatch;
 use crate::sidecar::tls::open_orders::OpenOrders;
+use crate::sidecar::tls::peer_ca_watch::PeerCaWatch;
 use crate::sidecar::tls::publish_renewal;
 use crate::sidecar::tls::publish_renewal::RenewalErrorLog;
 use crate::sidecar::tls::renewal_executor::{RenewalExecutor, renewal_leaf};
@@ -61,6 +62,7 @@ pub(crate) async fn run(
     let mut state = initial_state(&executor);
     let mut trust = RotationPlanner::start();
     let mut revocation = RevocationWatch::new(&executor.context.state);
+    let mut peer_cas = PeerCaWatch::new(executor.context.state.doubtful_certificates.subscribe());
     let mut open_orders = OpenOrders::default();
     let mut failures = RenewalErrorLog::default();
     let mut working: RunningTask<'_> = Box::pin(pending());
@@ -110,6 +112,7 @@ pub(crate) async fn run(
                 // If a folder was replaced, the old watch follows the deleted one.
                 files = FileWatch::new(executor.stores.source_files());
                 trust.plan_now();
+                peer_cas.end_pause();
                 // A failure with the new files is logged even if it has the same reason as one before.
                 failures = RenewalErrorLog::default();
                 RenewalEvent::SourceChanged
@@ -119,6 +122,7 @@ pub(crate) async fn run(
                 open_orders.accept(&executor, order)
             }
             () = revocation.wait_until_revoked(state.installed) => RenewalEvent::Ordered,
+            () = peer_cas.wait_until_due(executor.name()) => RenewalEvent::PeerHasOtherCa,
             trust_event = trust.next_event(&executor) => trust_event,
         };
     }

@@ -270,10 +270,11 @@ fn endpoints(cluster: &Cluster, name: &str, node: &ClusterNode, client: &TlsClie
 
 fn trust_report(certificates: &[PeerCertificate], name: &str) -> Option<PeerTrustReport> {
     let certificate = certificates.iter().find(|one| one.name.as_str() == name)?;
+    let installed = certificate.trust.anchors.iter().map(|anchor| anchor.fingerprint).collect();
     let trusted = certificate.trust.loaded_anchors.iter().copied().collect();
     // The agent reports the issuers only if all channels use the same leaf.
     let leaves = certificate.trust.needed_anchors.iter().map(|issuers| issuers.iter().copied().collect()).collect();
-    Some(PeerTrustReport { trusted, leaves })
+    Some(PeerTrustReport { installed, trusted, leaves })
 }
 
 /// For each presented leaf, the trust anchors that verify it; empty if a listener presented none.

@@ -130,6 +130,18 @@ fn node_with_the_most_failed_links_is_named() {
 }
 
 #[test]
+fn node_with_another_ca_is_no_fault_of_the_network() {
+    let proxied = three_nodes();
+    add_consequence(&proxied);
+    fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], Reason::IssuerNotTrusted, None);
+
+    let cause = "it has another CA than events-0, events-2; each node asks its source for the present one, so check \
+                 that all get the same";
+    let first = check_first(&proxied, &format!("IssuerNotTrusted events-1: CA: {cause}"));
+    assert!(first["evidence"][0].as_str().unwrap().contains("certificate node is of the CA "), "{first:#}");
+}
+
+#[test]
 fn of_two_ends_the_one_that_is_not_ready_is_named() {
     for (pod, other) in [("events-0", "events-2"), ("events-2", "events-0")] {
         let proxied = three_nodes();

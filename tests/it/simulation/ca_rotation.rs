@@ -146,7 +146,7 @@ impl RotatingNode {
         let trusted = self.listeners.trust.intersection(&self.raft_client.trust).copied().collect();
         let leaves = [self.disk.leaf, self.listeners.leaf, self.raft_client.leaf].into_iter().chain(self.rollback_leaf);
         let leaves = leaves.map(|leaf| self.issuers(leaf)).collect();
-        Some(PeerTrustReport { trusted: anchors(&trusted), leaves })
+        Some(PeerTrustReport { installed: anchors(&self.disk.trust), trusted: anchors(&trusted), leaves })
     }
 
     fn is_finished(&self, ca: SimulatedCa) -> bool {

@@ -64,11 +64,14 @@ fn anchors(names: &[&str]) -> AnchorFingerprints {
 
 /// The next step of a node with a leaf of the CA `leaf`, whose peer has completed the rotation.
 fn rotation_step(gap: Option<Gap>, leaf: &str, fetched: Option<&str>) -> Verdict {
-    let report = |ca: &[&str]| PeerTrustReport { trusted: anchors(ca), leaves: vec![anchors(ca)] };
+    let report =
+        |ca: &[&str]| PeerTrustReport { installed: anchors(ca), trusted: anchors(ca), leaves: vec![anchors(ca)] };
     let report = match gap {
         Some(Gap::Missing) => None,
         Some(Gap::Stale) => Some(report(&["old"])),
-        Some(Gap::Partial) => Some(PeerTrustReport { trusted: anchors(&[]), leaves: Vec::new() }),
+        Some(Gap::Partial) => {
+            Some(PeerTrustReport { installed: anchors(&[]), trusted: anchors(&[]), leaves: Vec::new() })
+        }
         _ => Some(report(&["new"])),
     };
     let now = SystemTime::now();

@@ -15,6 +15,7 @@ use crate::repository;
 const ISSUING_CONTROLLERS: &[&str] = &[
     "issuers",
     "certificaterequests-issuer-ca",
+    "certificaterequests-issuer-selfsigned",
     "certificaterequests-issuer-vault",
     "certificates-trigger",
     "certificates-key-manager",
@@ -107,21 +108,29 @@ pub(super) fn mounted_certificate(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let first = leaf_of_secret(kafka, SECRET)?;
     kafka.expect_all_present(&first)?;
     kafka.start_clients(&["ca"])?;
-    // The same condition as `cmctl renew` sets.
-    let renew = r#"{"status": {"conditions": [{"type": "Issuing", "status": "True", "reason": "ManuallyTriggered",
-        "message": "renewed by the test"}]}}"#;
-    kafka.kubectl(&["patch", "certificate", "events-node", "--subresource=status", "--type=merge", "-p", renew])?;
-    let second = kafka.context.eventually("cert-manager writes a new leaf to the Secret", || {
-        let leaf = leaf_of_secret(kafka, SECRET)?;
-        ensure!(leaf != first, "it still has the leaf {leaf}");
-        Ok(leaf)
-    })?;
+    let second = renew_certificate(kafka, "events-node", SECRET)?;
     for pod in &kafka.pods {
         kafka.expect_leaf_after_renew(pod, &second, false)?;
     }
     kafka.expect_all_present(&second)?;
     kafka.expect_no_restarts(true)?;
     kafka.stop_clients()
+}
+
+/// Returns the short fingerprint of the new certificate in the Secret.
+pub(super) fn renew_certificate(kafka: &KafkaPods<'_>, certificate: &str, secret: &str) -> Result<String> {
+    let first = leaf_of_secret(kafka, secret)?;
+
+    // The same condition as `cmctl renew` sets.
+    let renew = r#"{"status": {"conditions": [{"type": "Issuing", "status": "True", "reason": "ManuallyTriggered",
+        "message": "renewed by the test"}]}}"#;
+    kafka.kubectl(&["patch", "certificate", certificate, "--subresource=status", "--type=merge", "-p", renew])?;
+
+    kafka.context.eventually("cert-manager writes a new leaf to the Secret", || {
+        let leaf = leaf_of_secret(kafka, secret)?;
+        ensure!(leaf != first, "it still has the leaf {leaf}");
+        Ok(leaf)
+    })
 }
 
 fn leaf_of_secret(kafka: &KafkaPods<'_>, secret: &str) -> Result<String> {

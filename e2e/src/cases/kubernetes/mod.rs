@@ -5,6 +5,7 @@ mod admission;
 mod adopt;
 mod attach;
 mod autoscaling;
+mod ca_changes;
 mod cert_manager;
 mod chart;
 mod clients;
@@ -111,6 +112,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
+        case(REAL_DELAYS, "ca-changes", COMBINED_PODS, ca_changes::run).needs([GO]),
         case(REAL_DELAYS, "incident", COMBINED_PODS, incident::run),
         case(REAL_DELAYS, "scale", COMBINED_PODS, scale::run),
         case(REAL_DELAYS, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),

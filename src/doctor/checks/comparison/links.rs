@@ -39,6 +39,8 @@ enum LinkFault {
     Name,
     /// Packets do not arrive.
     Network,
+    /// The target has a leaf of a CA that the source of the link does not trust.
+    UnknownCa,
     /// The handshake fails, or the failure is of a newer release.
     Other,
     Refused,
@@ -94,7 +96,8 @@ pub fn compare_links(
     }
     while let Some(node) = most_suspect(&nodes, &failed, &reached, now) {
         let own: Vec<FailedLink<'_>> = failed.extract_if(.., |link| link.has_end(node)).collect();
-        findings.push(network_finding(node, &own));
+        let has_other_ca = own.iter().all(|link| link.fault == LinkFault::UnknownCa);
+        findings.push(if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own) });
     }
     findings
 }
@@ -178,6 +181,26 @@ fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFin
     found.with_evidence_lines(evidence(links)).with_next(NextCommand::Describe)
 }
 
+/// `links` are all to or from `node`.
+fn ca_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFinding {
+    let ends = BTreeMap::from_iter(links.iter().flat_map(|link| [link.from, link.to]).map(|end| (end.name(), end)));
+    let mut pods_by_ca: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for end in ends.values() {
+        for ca in end.issuers() {
+            pods_by_ca.entry(ca).or_default().push(end.name());
+        }
+    }
+
+    let peers = join_pods(ends.into_keys().filter(|name| *name != node.name()));
+    let cause = format!(
+        "it has another CA than {peers}; each node asks its source for the present one, so check that all get the same"
+    );
+    let found =
+        CheckedObject::of_pod(DoctorArea::Certificates, node.name(), "CA").critical(Reason::IssuerNotTrusted, cause);
+    let cas = pods_by_ca.into_iter().map(|(ca, pods)| format!("{}: {ca}", join_pods(pods)));
+    found.with_evidence_lines(cas).with_evidence_lines(evidence(links)).with_next(NextCommand::Status)
+}
+
 /// A line for each target and failure, with the pods that report it.
 fn evidence(links: &[FailedLink<'_>]) -> Vec<String> {
     let mut sources: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
@@ -212,6 +235,7 @@ impl<'a> FailedLink<'a> {
             Some(Reason::KafkaNotRunning | Reason::BrokerFenced) => LinkFault::Refused,
             Some(Reason::PeerNotResponding | Reason::BrokerFrozen) => LinkFault::Silent,
             Some(Reason::NodeUnstable) => LinkFault::Unstable,
+            Some(Reason::IssuerNotTrusted) => LinkFault::UnknownCa,
             _ => LinkFault::Other,
         };
         Self { from, to, fault, detail: failure.message.clone() }
@@ -229,7 +253,7 @@ impl<'a> FailedLink<'a> {
         let is_ready = self.to.pod.not_ready_reason().is_none();
         match self.fault {
             LinkFault::Name => self.to.has_started_within(DNS_SETUP),
-            LinkFault::Network => self.to.has_started_within(NETWORK_SETUP),
+            LinkFault::Network | LinkFault::UnknownCa => self.to.has_started_within(NETWORK_SETUP),
             // An agent also reports a fenced peer in this way, which has a finding of its own.
             LinkFault::Refused => !is_ready || self.to.is_fenced(),
             LinkFault::Other | LinkFault::Silent | LinkFault::Unstable => !is_ready && pods::is_new(self.to.pod, now),
@@ -244,6 +268,15 @@ impl LinkedNode<'_> {
 
     fn has_address(&self, address: IpAddr) -> bool {
         self.pod.ip().parse() == Ok(address)
+    }
+
+    /// A text for the CA of each certificate. It has the fingerprint, because a renewed CA often keeps its subject.
+    fn issuers(&self) -> impl Iterator<Item = String> {
+        self.snapshot.into_iter().flat_map(|snapshot| &snapshot.certificates).filter_map(|certificate| {
+            let fingerprint = certificate.installed.as_ref()?.anchor?;
+            let ca = certificate.trust.anchors.iter().find(|anchor| anchor.fingerprint == fingerprint)?;
+            Some(format!("certificate {} is of the CA {} ({})", certificate.name, ca.subject, fingerprint.short()))
+        })
     }
 
     /// For a node whose connections open, and then get no response.

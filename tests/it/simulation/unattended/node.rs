@@ -72,8 +72,9 @@ impl SimulatedAgent {
 
     pub(super) fn as_peer(&self) -> CaRotationPeer {
         let leaves = vec![issuers(&self.installed)];
-        let trusted = self.installed.bundle.anchors().iter().map(Certificate::fingerprint).collect();
-        let report = Some(PeerTrustReport { trusted, leaves: leaves.clone() });
+        let trusted: AnchorFingerprints =
+            self.installed.bundle.anchors().iter().map(Certificate::fingerprint).collect();
+        let report = Some(PeerTrustReport { installed: trusted.clone(), trusted, leaves: leaves.clone() });
         CaRotationPeer { name: String::new(), report, accepts_leaf: false, presented_leaves: leaves }
     }
 
