@@ -118,8 +118,11 @@ def main():
     options = parse_arguments()
     with tempfile.NamedTemporaryFile(suffix=".tar", dir=os.path.dirname(os.path.abspath(options.out))) as layer:
         write_layer(layer.name, options.files, options.folder, options.own, options.user)
+        checksum = hashlib.sha256()
         with open(layer.name, "rb") as content:
-            digest = hashlib.file_digest(content, "sha256").hexdigest()
+            while block := content.read(io.DEFAULT_BUFFER_SIZE):
+                checksum.update(block)
+        digest = checksum.hexdigest()
         size = os.path.getsize(layer.name)
         config = {
             "architecture": options.architecture,
