@@ -52,6 +52,10 @@ main() {
         "" | -*) usage >&2 && exit 64 ;;
     esac
     [[ "${3---push}" == --push && "${2-}" != -* ]] || die 64 "want OUT.tar [NAME:TAG [--push]]; found $*"
+    [[ "$(uname -s)" == Linux ]] || die 2 "this script runs only on Linux; build with the Dockerfile"
+    ARCHITECTURE="$(image_architecture)"
+    require print_missing_prerequisites "$@"
+
     version="$(sed -n 's/^version = "\(.*\)"/\1/p' "$REPO_DIR/Cargo.toml" | head -n 1)"
     name="${2-docker.io/library/kraftlet:$version}"
     CONTEXT="$(mktemp -d)"
@@ -63,22 +67,48 @@ main() {
     check_build_paths
     cp "$KRAFTLET" "$CONTEXT/kraftlet"
     cp "${KRAFTLET_ENGINE_JAR:-$REPO_DIR/images/ssl-engine/ssl-engine.jar}" "$CONTEXT/ssl-engine.jar"
+
     mkdir -p "$(dirname "$out")"
     first="$(build_archive "$out.again" "$name" "$version")"
     second="$(build_archive "$out" "$name" "$version")"
     rm "$out.again"
     [[ "$first" == "$second" ]] || die 2 "the build is not reproducible: $first, $second"
     ((${first% *} <= MAX_BYTES)) || die 2 "the image has ${first% *} bytes; want at most $MAX_BYTES"
+
     (print_sbom) >"$out.sbom.json"
     check_sbom "$out.sbom.json"
     log "$name: ${first% *} bytes, ${first#* }"
+
     [[ -z "${3-}" ]] || crane push "$out" "$name"
     [[ "$1" != --load ]] || "${LOADER[@]}" "$out"
+}
+
+# Takes the arguments of the script.
+print_missing_prerequisites() {
+    if [[ -z "${KRAFTLET-}" ]]; then
+        print_missing_compilers
+    else
+        # The list of components needs cargo in any case.
+        print_missing_rust "$(uname -m)-unknown-linux-gnu"
+    fi
+
+    has_program gcc || print_missing gcc "install gcc"
+    has_program mvn || print_missing mvn "install Maven, which fetches the JMX exporter"
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' 2>/dev/null \
+        || print_missing python3 "install Python 3.9 or newer"
+
+    if [[ "${3-}" == --push ]] && ! has_program crane; then
+        print_missing crane "install it from https://github.com/google/go-containerregistry"
+    fi
+    if [[ "$1" == --load ]] && ! has_program "${LOADER[0]}"; then
+        print_missing "${LOADER[0]}" "install it; it loads the image into the cluster of kubectl's current context"
+    fi
 }
 
 # Sets LOADER to the command that loads an archive. It runs before the build, which takes minutes.
 choose_loader() {
     local context
+    has_program kubectl || die 2 "kubectl is missing; install it, because --load uses its current context"
     context="$(kubectl config current-context)" || die 2 "kubectl has no current context; run kind create cluster first"
     case "$context" in
         kind-*) LOADER=(kind load image-archive --name "${context#kind-}") ;;
@@ -99,7 +129,7 @@ check_build_paths() {
 }
 
 build_archive() {
-    python3 "$REPO_DIR/images/archive.py" "$1" "$2" --architecture "$(image_architecture)" \
+    python3 "$REPO_DIR/images/archive.py" "$1" "$2" --architecture "$ARCHITECTURE" \
         --dockerfile "$REPO_DIR/images/Dockerfile" --build-arg "VERSION=$3" --context "$CONTEXT"
 }
 

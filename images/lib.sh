@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions of the scripts in this folder: messages, and the build of the release.
+# Functions of the scripts in this folder: messages, prerequisites, and the build of the release.
 #
 # To be sourced. It only defines functions and variables, and expects `set -euo pipefail`.
 
@@ -20,12 +20,64 @@ die() {
     exit "$code"
 }
 
+# require COMMAND...: runs a command that prints a line for each missing prerequisite. Ends the script if there is any.
+require() {
+    local missing
+    missing="$("$@")"
+    [[ -z "$missing" ]] || die 2 "prerequisites are missing:"$'\n'"$missing"
+}
+
+# print_missing NAME ADVICE
+print_missing() {
+    printf '  %s: %s\n' "$1" "$2"
+}
+
+has_program() {
+    command -v "$1" >/dev/null
+}
+
+# print_missing_rust TARGET
+print_missing_rust() {
+    local libraries
+    if ! has_program cargo || ! libraries="$(cd "$REPO_DIR" && rustc --print target-libdir --target "$1")"; then
+        print_missing "cargo and rustc" "install Rust from https://rustup.rs"
+    elif [[ ! -d "$libraries" ]]; then
+        print_missing "Rust's target $1" "run rustup target add $1"
+    fi
+}
+
+# Prints what the build for Linux lacks. Cargo would report a missing static library only at the link, its last step.
+print_missing_compilers() {
+    local linker=cc
+    local advice="install libc6-dev (Debian, Ubuntu) or glibc-static (Fedora, RHEL)"
+    print_missing_rust "$MACHINE-unknown-linux-gnu"
+    has_program cc || print_missing "the C compiler cc" "install gcc"
+
+    if [[ "$MACHINE" != "$(uname -m)" ]]; then
+        linker="$MACHINE-linux-gnu-gcc"
+        advice="install crossbuild-essential-$(image_architecture) (Debian 13), or build with the Dockerfile"
+        has_program "$linker" || print_missing "the cross compiler $linker" "$advice"
+    fi
+
+    if has_program "$linker" && ! links_statically "$linker"; then
+        print_missing "a static glibc for $linker" "$advice"
+    fi
+}
+
+# links_statically COMPILER
+links_statically() (
+    folder="$(mktemp -d)"
+    trap 'rm -rf "$folder"' EXIT
+    "$1" -static -o "$folder/program" -x c - -lm <<<'int main(void) { return 0; }' >&2
+)
+
 # release_build SYSTEM ARGUMENT...: runs `cargo build` with the options of the release for linux or darwin, and prints the
 # folder of its programs. It runs in the checkout, where cargo finds the toolchain and .cargo/config.toml.
 release_build() {
     local target flags cargo folder
     case "$1" in
         linux)
+            require print_missing_compilers
             target="$MACHINE-unknown-linux-gnu"
             cargo=cargo
             # The binary is static, so that it runs in an image without a libc.
@@ -34,13 +86,14 @@ release_build() {
             ;;
         darwin)
             target="$MACHINE-apple-darwin"
+            require print_missing_rust "$target"
             cargo="$REPO_DIR/images/macos-cargo.sh"
             flags="$(path_remap_flags)"
             ;;
         *) die 64 "the release is built only for linux and darwin; found $1" ;;
     esac
     folder="$(target_folder)"
-    (cd "$REPO_DIR" && RUSTFLAGS="$flags" "$cargo" build --quiet --locked --release --target "$target" --target-dir "$folder" "${@:2}") \
+    (cd "$REPO_DIR" && RUSTFLAGS="$flags" "$cargo" build --locked --release --target "$target" --target-dir "$folder" "${@:2}") \
         || return
     printf '%s\n' "$folder/$target/release"
 }
