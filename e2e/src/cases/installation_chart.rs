@@ -100,6 +100,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let programs = TOOLS.programs(&context.testbed.cache)?;
     let chart = InstallationChart { context, programs, folder: repository().join("manifests/chart") };
     context.run(chart.helm("lint").arg("--strict"))?;
+    chart.verify_generated_files()?;
     chart.compare_with_files()?;
     chart.verify_missing_values()?;
     chart.verify_unchecked_disruptions()?;
@@ -117,6 +118,13 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 }
 
 impl InstallationChart<'_> {
+    fn verify_generated_files(&self) -> Result<()> {
+        let mut check = Command::new(repository().join("manifests/generate.sh"));
+        check.arg("--check").env("PATH", self.programs.search_path());
+        self.context.verify_that("manifests/generate.sh would change nothing", output_of(&mut check)).map(drop)
+    }
+
+    /// The list of files in `kustomization.yaml` and the namespaces are not generated.
     fn compare_with_files(&self) -> Result<()> {
         let mut kubectl = Command::new(self.programs.path("kubectl"));
         let mut want =
@@ -129,13 +137,7 @@ impl InstallationChart<'_> {
         self.verify_equal("its namespace is that of manifests/namespaces.yaml", &want, &self.render("{}")?)?;
 
         want.retain(|name, _| !name.contains("kraftlet-signer") && name != "Namespace kraftlet-ca");
-        self.verify_equal("signer: false removes only the signer", &want, &self.render("signer: false")?)?;
-
-        for entry in fs::read_dir(self.folder.join("monitors"))? {
-            want.extend(read_objects(&entry?.path())?);
-        }
-        let found = self.render("{signer: false, serviceMonitor: {enabled: true}, podMonitor: {enabled: true}}")?;
-        self.verify_equal("the monitors are those of manifests/chart/monitors", &want, &found)
+        self.verify_equal("signer: false removes only the signer", &want, &self.render("signer: false")?)
     }
 
     /// With `helm upgrade --reuse-values`, the defaults are those of the earlier chart. The first one had two values.
@@ -158,14 +160,10 @@ impl InstallationChart<'_> {
         self.verify_equal("checkDisruptions: false removes only its own webhooks", &want, &found)
     }
 
-    /// A chart can read only its own files, so it has copies.
     fn compare_monitoring(&self) -> Result<()> {
         let objects = self.render("{prometheusRule: {enabled: true}, dashboards: {enabled: true}}")?;
         let folder = repository().join("manifests/monitoring");
         let alerts = fs::read_to_string(folder.join("alerts.yaml"))?;
-        let claim = "manifests/chart/monitoring has a copy of manifests/monitoring";
-        let copy = fs::read_to_string(self.folder.join("monitoring/alerts.yaml"))?;
-        self.context.verify(&format!("{claim}/alerts.yaml"), copy == alerts)?;
         let groups = objects["PrometheusRule kraftlet kraftlet-system"]["spec"]["groups"].to_string();
         let has_all = groups.matches(r#""alert":"#).count() == alerts.matches("- alert:").count();
         self.context.verify("the PrometheusRule has every alert", has_all)?;
@@ -173,7 +171,8 @@ impl InstallationChart<'_> {
             let file = format!("{name}-dashboard.json");
             let found =
                 &objects["ConfigMap kraftlet-dashboards kraftlet-system"]["data"][format!("kraftlet-{name}.json")];
-            self.context.verify(&format!("{claim}/{file}"), *found == fs::read_to_string(folder.join(&file))?)?;
+            self.context
+                .verify(&format!("the ConfigMap has {file}"), *found == fs::read_to_string(folder.join(&file))?)?;
         }
         Ok(())
     }

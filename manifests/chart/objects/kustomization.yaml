@@ -1,4 +1,4 @@
-# All objects except the namespaces, for kustomize. The case source/installation-chart keeps them equal to the templates of the chart.
+# All objects except the namespaces, for kustomize. manifests/generate.sh writes the other files of this folder.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

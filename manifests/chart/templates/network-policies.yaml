@@ -15,14 +15,14 @@ spec:
   - ports:
     - port: {{ include "kraftlet.webhookPort" . }}
   egress:
-  # The API server. The port of its Service does not matter here.
+  # The API server; add its port if it is not listed. The port of its Service does not matter here.
   - ports:
     {{- range $apiServerPorts }}
     - port: {{ . }}
     {{- end }}
   # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
   - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
-  # The agents of pods that are to stop.
+  # The agents of pods that are to stop. Add the port of clusters with another `agent.port`.
   - to: [{namespaceSelector: {}}]
     ports:
     {{- range $agentPorts }}
@@ -45,7 +45,7 @@ spec:
   ingress:
   - ports: [{port: 9643}]
   egress:
-  # The API server. The port of its Service does not matter here.
+  # The API server; add its port if it is not listed. The port of its Service does not matter here.
   - ports:
     {{- range $apiServerPorts }}
     - port: {{ . }}
