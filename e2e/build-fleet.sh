@@ -4,5 +4,5 @@ set -euo pipefail
 # shellcheck source=lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-folder="$(release_build linux -p kraftlet-e2e --bin fleet)"
+folder="$(release_build linux --bin fleet)"
 printf '%s\n' "$folder/fleet"

@@ -26,8 +26,10 @@ TEXT
 # libraries, and excludes procedural macros, which are not linked.
 print_sbom() {
     cd "$REPO_DIR"
-    cargo tree --locked -p kraftlet --edges normal,no-proc-macro --target "$MACHINE-unknown-linux-gnu" \
+    # --workspace selects the features of the build. The first tree is that of kraftlet.
+    cargo tree --locked --workspace --edges normal,no-proc-macro --target "$MACHINE-unknown-linux-gnu" \
         --prefix none --format '{p}|{l}' |
+        sed '/^$/,$d' |
         python3 images/sbom.py "$(getconf GNU_LIBC_VERSION)|LGPL-2.1-or-later" \
             "libgcc $(gcc -dumpfullversion)|GPL-3.0-or-later WITH GCC-exception-3.1" \
             "jmx_prometheus_javaagent $EXPORTER_VERSION|Apache-2.0" \
@@ -39,7 +41,7 @@ check_sbom() {
     for name in aws-lc-sys glibc libgcc rust-std rustls ssl-engine tokio; do
         grep -q "\"name\": \"$name\"" "$1" || die 2 "$1 does not list $name"
     done
-    for name in proc-macro2 serde_derive syn; do
+    for name in kraftlet-e2e proc-macro2 serde_derive syn; do
         ! grep -q "\"name\": \"$name\"" "$1" || die 2 "$1 lists $name, which is not linked"
     done
 }

@@ -92,9 +92,11 @@ release_build() {
             ;;
         *) die 64 "the release is built only for linux and darwin; found $1" ;;
     esac
+
     folder="$(target_folder)"
-    (cd "$REPO_DIR" && RUSTFLAGS="$flags" "$cargo" build --locked --release --target "$target" --target-dir "$folder" "${@:2}") \
-        || return
+    # With --workspace, all programs select the same features of the dependencies, so kraftlet is compiled once for them.
+    (cd "$REPO_DIR" && RUSTFLAGS="$flags" "$cargo" build --locked --release --workspace --target "$target" \
+        --target-dir "$folder" "${@:2}") || return
     printf '%s\n' "$folder/$target/release"
 }
 
