@@ -385,3 +385,23 @@ fn both_dockerfiles_give_the_same_image() {
     let toolchain = std::fs::read_to_string("rust-toolchain.toml").unwrap();
     assert!(compiling.contains(&format!("rust:{}-", toolchain.split('"').nth(1).unwrap())));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn image_build_names_all_missing_prerequisites() {
+    let folder = tempfile::tempdir().unwrap();
+    // The only other program is a C compiler that cannot link.
+    let script = r#"
+        ln -s $(type -P bash dirname mktemp rm uname) "$FOLDER"
+        ln -s "$(type -P false)" "$FOLDER/cc"
+        env -i PATH="$FOLDER" images/build.sh "$FOLDER/image.tar" localhost/kraftlet:test --push
+    "#;
+
+    let output = Command::new("bash").args(["-ec", script]).env("FOLDER", folder.path()).output().unwrap();
+
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{errors}");
+    for name in ["cargo and rustc", "a static glibc for cc", "gcc", "mvn", "python3", "crane"] {
+        assert!(errors.contains(&format!("  {name}: install")), "{name} is not in: {errors}");
+    }
+}
