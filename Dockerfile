@@ -1,29 +1,33 @@
 # Compiles kraftlet's image from the source, on any machine with Docker or Podman:
 #   docker build -t docker.io/library/kraftlet:0.5.0 .
-# With --platform linux/amd64,linux/arm64, it compiles for both, and needs no emulation.
+# With buildx or Podman, --platform selects linux/amd64, linux/arm64 or both. That needs no emulation.
 # The last stage equals images/Dockerfile, which packs a binary that is built already.
-ARG RUST_IMAGE=docker.io/library/rust:1.95.0-bookworm
+
+# On arm64, the cross compiler of Debian 12 cannot link a static program for amd64: its libm.a names a wrong folder.
+ARG RUST_IMAGE=docker.io/library/rust:1.95.0-trixie
 ARG MAVEN_IMAGE=docker.io/library/maven:3.9-eclipse-temurin-21
 
-FROM --platform=$BUILDPLATFORM $MAVEN_IMAGE AS exporter
+# Docker without buildx sets neither BUILDPLATFORM nor TARGETARCH. The defaults select the processor of the machine.
+FROM --platform=${BUILDPLATFORM:-linux} $MAVEN_IMAGE AS exporter
 WORKDIR /source
 COPY images images
 COPY manifests/monitoring/jmx-rules.yaml manifests/monitoring/
 RUN images/jmx-exporter.sh /built
 
-FROM --platform=$BUILDPLATFORM $RUST_IMAGE AS build
+FROM --platform=${BUILDPLATFORM:-linux} $RUST_IMAGE AS build
 ARG TARGETARCH
 WORKDIR /source
 COPY . .
 RUN set -e; \
-    export KRAFTLET_MACHINE="$(echo "$TARGETARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/')"; \
+    export KRAFTLET_MACHINE="$(echo "${TARGETARCH:-$(uname -m)}" | sed 's/amd64/x86_64/; s/arm64/aarch64/')"; \
     if [ "$KRAFTLET_MACHINE" != "$(uname -m)" ]; then \
         rustup target add "$KRAFTLET_MACHINE-unknown-linux-gnu"; \
         apt-get update; \
         apt-get install --yes --no-install-recommends "crossbuild-essential-$TARGETARCH"; \
     fi; \
+    binary="$(images/binary.sh)"; \
     mkdir /built; \
-    cp "$(images/binary.sh)" images/ssl-engine/ssl-engine.jar /built
+    cp "$binary" images/ssl-engine/ssl-engine.jar /built
 
 FROM scratch
 ARG VERSION=0.5.0
