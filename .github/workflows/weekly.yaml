@@ -21,13 +21,15 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7.0.1
-      - run: rustup toolchain install
       - uses: helm/kind-action@v1
         with:
-          cluster_name: kind
-      - name: Run the commands of the page, except its second way to build the image
+          # The page creates the cluster.
+          install_only: true
+      - name: Run the commands of the page
         run: |
-          awk '/^```/ { inside = /sh$/; next } inside && !/^images.build.sh/' docs/getting-started.md > "$RUNNER_TEMP/tutorial.sh"
+          awk '/^```/ { inside = /sh$/; next } inside' docs/getting-started.md > "$RUNNER_TEMP/tutorial.sh"
+          # The page repeats this command until all nodes are healthy.
+          sed -i 's/^kubectl kraftlet status.*/timeout 5m sh -c "until &; do :; done"/' "$RUNNER_TEMP/tutorial.sh"
           bash -ex "$RUNNER_TEMP/tutorial.sh" | tee "$RUNNER_TEMP/output"
           grep 'first order' "$RUNNER_TEMP/output"
           grep 'events-2: LeafRenewed' "$RUNNER_TEMP/output"
