@@ -25,7 +25,6 @@ pub const TINYPROXY: SystemProgram = program(&["tinyproxy"], &["tinyproxy-bin"])
 pub const PIP: SystemProgram = program(&["pip3"], &["python3-pip"]);
 pub const PYTHON: SystemProgram = program(&["python3"], &["python3"]);
 pub const MKFS: SystemProgram = program(&["mkfs.ext4"], &["e2fsprogs"]);
-pub const BUILDAH: SystemProgram = program(&["buildah"], &["buildah"]);
 pub const DEBOOTSTRAP: SystemProgram = program(&["debootstrap"], &["debootstrap"]);
 pub const IP: SystemProgram = program(&["ip"], &["iproute2"]);
 pub const NFT: SystemProgram = program(&["nft"], &["nftables"]);
