@@ -10,11 +10,17 @@ use anyhow::Result;
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::volumes::{create_volume, create_volumes};
+use crate::testbed::programs::BuildProfile;
 
 pub(super) fn without_helm(kafka: &mut KafkaPods<'_>) -> Result<()> {
     create_volumes(kafka)?;
     create_volume(kafka, "audit-0")?;
     let reader = PageReader::new(kafka)?;
+    // The script packs only a release binary.
+    if kafka.context.testbed.profile == BuildProfile::Release {
+        reader.run("images/build.sh --load\n", "bytes, sha256:")?;
+    }
+
     reader.follow("how-to/without-helm.md#Install kraftlet and start Kafka")?;
     kafka.expect_healthy()?;
     reader.run("kubectl __complete kraftlet explain events-\n", "events-0\nevents-1\nevents-2")?;
