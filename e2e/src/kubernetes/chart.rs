@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::volumes::create_volumes;
-use crate::process::{ProcessOutput, run_command};
+use crate::process::run_command;
 use crate::repository;
 
 pub const ANONYMOUS_CLIENTS: &str = include_str!("../../kubernetes/values/anonymous-clients.yaml");
@@ -24,26 +24,21 @@ impl KafkaPods<'_> {
         if self.cluster.workers.is_empty() {
             create_volumes(self)?;
         }
-        self.run_helm(&["install"], &[&[SMALL_MACHINE], values].concat())?.require_success("helm install")?;
+        self.run_helm(&["install"], &[&[SMALL_MACHINE], values].concat())?;
         self.expect_healthy()
     }
 
     /// Changes these values, and creates the objects of the release that are missing. Waits for no pod.
     pub fn upgrade_chart(&self, values: &[&str]) -> Result<()> {
-        self.try_upgrade_chart(values)?.require_success("helm upgrade").map(drop)
-    }
-
-    /// As [`Self::upgrade_chart`]. Returns any exit code.
-    pub fn try_upgrade_chart(&self, values: &[&str]) -> Result<ProcessOutput> {
         self.run_helm(&["upgrade", "--reuse-values"], values)
     }
 
     /// Upgrades the release as if it had been installed with these values. Waits for no pod.
     pub fn replace_values(&self, values: &[&str]) -> Result<()> {
-        self.run_helm(&["upgrade"], &[&[SMALL_MACHINE], values].concat())?.require_success("helm upgrade").map(drop)
+        self.run_helm(&["upgrade"], &[&[SMALL_MACHINE], values].concat())
     }
 
-    fn run_helm(&self, arguments: &[&str], values: &[&str]) -> Result<ProcessOutput> {
+    fn run_helm(&self, arguments: &[&str], values: &[&str]) -> Result<()> {
         let node = &self.cluster.node;
         let mut helm = node.in_network(&node.programs.path("helm"));
         helm.env("KUBECONFIG", node.kubeconfig("admin")).args(arguments).args(["--namespace", &self.namespace]);
@@ -57,6 +52,6 @@ impl KafkaPods<'_> {
 
         let finished = run_command(&mut helm)?;
         self.context.note(format_args!("helm {}\n{}\n{}", arguments.join(" "), values.join("\n"), finished.stderr));
-        Ok(finished)
+        finished.require_success("helm").map(drop)
     }
 }

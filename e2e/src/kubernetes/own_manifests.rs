@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::kubernetes::chart::ANONYMOUS_CLIENTS;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::parse_objects;
+use crate::kubernetes::volumes::create_volumes;
 use crate::process::output_of;
 
 #[derive(Debug, Clone)]
@@ -76,6 +77,15 @@ impl OwnManifests {
 
     pub fn render(&self) -> String {
         self.render_settings() + &yaml::render_documents(&Vec::from_iter(self.objects.values().cloned()))
+    }
+}
+
+impl KafkaPods<'_> {
+    /// Starts the cluster on volumes, and waits until it is healthy.
+    pub fn install_manifests(&self, manifests: &OwnManifests) -> Result<()> {
+        create_volumes(self)?;
+        self.apply(&manifests.render())?;
+        self.expect_healthy()
     }
 }
 

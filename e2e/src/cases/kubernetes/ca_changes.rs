@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::Result;
 
 use crate::cases::kubernetes::cert_manager::{CertManagerPrograms, renew_certificate};
-use crate::cases::kubernetes::repairs::{expect_record, start_with_a_record};
+use crate::cases::kubernetes::repairs::{expect_record, write_record};
 use crate::kubernetes::kafka::KafkaPods;
 
 const VALUES: &str = include_str!("../../../../manifests/kafka/examples/cert-manager.yaml");
@@ -16,7 +16,8 @@ const CA: &str = "company-ca";
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let _cert_manager = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
     kafka.apply(include_str!("../../../kubernetes/cert-manager-ca.yaml"))?;
-    let reader = start_with_a_record(kafka, &[VALUES])?;
+    kafka.install_chart(&[VALUES])?;
+    let reader = write_record(kafka)?;
 
     for pod in ["events-0", "events-2"] {
         renew_certificate(kafka, CA, CA)?;

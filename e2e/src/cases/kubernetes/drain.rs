@@ -2,9 +2,11 @@
 //! tools check the result. Before that, `kubectl kraftlet upgrade` finalizes the features.
 
 use anyhow::Result;
+use serde_json::json;
 
 use crate::cases::kubernetes::scale::expect_refused;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::wait;
 
 const BROKERS: &str = "events-broker";
@@ -12,18 +14,8 @@ const POD: &str = "events-broker-2";
 const SCALE: [&str; 4] = ["scale", "statefulset", BROKERS, "--replicas=2"];
 const RECORDS: u32 = 600;
 
-/// The default of `min.insync.replicas` for two brokers is 1, and Kafka would keep the 2 of its first start.
-const VALUES: &str = "
-pools:
-- {name: controller, roles: [controller], replicas: 1, nodeIds: {first: 1000}}
-- {name: broker, roles: [broker]}
-settings:
-  metadataVersion: '4.3'
-  properties: {all: {min.insync.replicas: 2}}
-";
-
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    kafka.install_chart(&[VALUES])?;
+    let mut manifests = start(kafka)?;
     finalize(kafka)?;
 
     run_tool(
@@ -40,8 +32,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         kafka,
         &["its pool in the settings has 3", "kubectl kraftlet scale events-broker --replicas 2"],
     )?;
-    let refusal = kafka.try_upgrade_chart(&["replicas: 2"])?.stderr;
-    kafka.context.verify_observed("the commit waits for the drain", refusal.contains("scaled down yet"), &refusal)?;
+    manifests.settings["pools"][1]["replicas"] = json!(2);
+    kafka.apply(&manifests.render_settings())?;
     kafka.expect_findings(&["NodeRemovalUnfinished", "BrokerDrainBlocked"])?;
     expect_scale_refused(kafka, &["cannot be scaled down yet", "broker 2 has 1 replica"])?;
 
@@ -52,6 +44,17 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.pods.retain(|pod| pod != POD);
     expect_removed(kafka)?;
     kafka.expect_healthy()
+}
+
+/// The chart would change the settings and the StatefulSet at once.
+fn start(kafka: &KafkaPods<'_>) -> Result<OwnManifests> {
+    let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "--mode dedicated --controllers 1")?;
+    manifests.settings["metadataVersion"] = json!("4.3");
+    // The default for two brokers is 1, and Kafka would keep the 2 of its first start.
+    manifests.settings["properties"] = json!({"all": {"min.insync.replicas": 2}});
+
+    kafka.install_manifests(&manifests)?;
+    Ok(manifests)
 }
 
 fn finalize(kafka: &KafkaPods<'_>) -> Result<()> {

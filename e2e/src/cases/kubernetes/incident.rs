@@ -14,7 +14,6 @@ use crate::engine_handshake::pem_properties;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
-use crate::kubernetes::volumes::create_volumes;
 use crate::process::ChildProcess;
 use crate::wait;
 
@@ -47,12 +46,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Returns the manifests with the long lifetime. The chart could not rename the settings.
 fn start(kafka: &KafkaPods<'_>) -> Result<OwnManifests> {
-    create_volumes(kafka)?;
     let accounts = [APPLICATION, VICTIM].map(|name| json!({"namespace": kafka.namespace, "serviceAccount": name}));
     let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "")?;
     manifests.settings["clients"] = json!({"lifetime": LIFETIMES[0], "allow": accounts});
-    kafka.apply(&manifests.render())?;
-    kafka.expect_healthy()?;
+    kafka.install_manifests(&manifests)?;
     kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", "/tmp/load.tsv"]))?;
     kafka.start_pod_with_sidecar(VICTIM, &["/bin/busybox", "tail", "-f", "/dev/null"])?;
 

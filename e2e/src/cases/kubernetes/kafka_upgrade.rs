@@ -6,7 +6,6 @@ use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::images;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
-use crate::kubernetes::volumes::create_volumes;
 
 const EARLIER_VERSION: &str = "4.3.1";
 
@@ -14,9 +13,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.node.import_image(&images::kafka(kafka.context, EARLIER_VERSION)?)?;
     let mut manifests = OwnManifests::of_new_cluster(kafka, "events", &format!("--kafka-version {EARLIER_VERSION}"))?;
     manifests.allow_anonymous_clients()?;
-    create_volumes(kafka)?;
-    kafka.apply(&manifests.render())?;
-    kafka.expect_healthy()?;
+    kafka.install_manifests(&manifests)?;
     kafka.start_clients_of_signer()?;
 
     let reader = PageReader::new(kafka)?;

@@ -9,13 +9,14 @@ use serde_json::Value;
 
 use crate::cases::kubernetes::COMBINED_PODS;
 use crate::cases::kubernetes::page_reader::split_page;
-use crate::cases::kubernetes::repairs::start_with_a_record;
+use crate::cases::kubernetes::repairs::write_record;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::output_of;
 use crate::wait;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = start_with_a_record(kafka, &[])?;
+    kafka.install_chart(&[])?;
+    let reader = write_record(kafka)?;
     let (one_disk, all_disks) = split_page("how-to/old-disk.md", "## If all disks were restored on purpose")?;
     take_snapshots(kafka)?;
 

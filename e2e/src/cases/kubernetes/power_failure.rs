@@ -7,16 +7,13 @@ use serde_json::json;
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
-use crate::kubernetes::volumes::create_volumes;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "")?;
     for spec in manifests.stateful_set_specs() {
         spec["podManagementPolicy"] = json!("OrderedReady");
     }
-    create_volumes(kafka)?;
-    kafka.apply(&manifests.render())?;
-    kafka.expect_healthy()?;
+    kafka.install_manifests(&manifests)?;
 
     manifests.settings["formed"] = json!(true);
     kafka.apply(&manifests.render_settings())?;

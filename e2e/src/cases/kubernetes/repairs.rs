@@ -10,17 +10,14 @@ use serde_json::json;
 use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::volumes::create_volume;
 use crate::process::output_of;
 
 const TOOLS: &str = "kubectl exec -i events-0 -c kafka -- /run/kraftlet/kafka";
 
-/// With an id in the settings, a person marks the cluster as formed.
-const NOT_FORMED: &str = "settings: {clusterId: q0vKzSbHQm6oXGrJv8mYmA, formed: false, quorum: {type: static}}";
-
-/// Starts three combined nodes with volumes, and writes the record `first order`.
-pub(super) fn start_with_a_record<'a>(kafka: &'a KafkaPods<'a>, values: &[&str]) -> Result<PageReader<'a>> {
-    kafka.install_chart(values)?;
+/// Creates the topic `orders` with the record `first order`.
+pub(super) fn write_record<'a>(kafka: &'a KafkaPods<'a>) -> Result<PageReader<'a>> {
     let reader = PageReader::new(kafka)?;
     reader.run(&topics_command("--create --topic orders"), "")?;
     reader.run(&format!("echo 'first order' | {TOOLS} console-producer --topic orders --sync"), "")?;
@@ -34,7 +31,10 @@ pub(super) fn expect_record(reader: &PageReader<'_>) -> Result<()> {
 
 /// Follows the guide for a damaged disk. Then two commands at once complete an interrupted replacement of a node that runs.
 pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = start_with_a_record(kafka, &[NOT_FORMED])?;
+    // Unlike the chart, these have a static quorum, which a person marks as formed.
+    kafka.install_manifests(&OwnManifests::of_new_cluster(kafka, "events", "")?)?;
+    let reader = write_record(kafka)?;
+
     let check = |arguments: &str, code: i32, want: &str| {
         let finished = kafka.run_plugin(&Vec::from_iter(arguments.split(' ')))?;
         let is_expected = finished.code() == code && finished.output().contains(want);
@@ -44,7 +44,7 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let confirmed = format!("replace events-1 --disk {old_id} --confirm");
     check("replace events-1 --confirm", 0, "events-1 votes and is in sync")?;
     check(&confirmed, 2, "formed: false")?;
-    kafka.upgrade_chart(&["settings: {formed: true}"])?;
+    reader.edit_settings("formed: true\n")?;
     reader.run(&topics_command("--create --topic single --replica-assignment 1"), "")?;
     let folder = add_spare_volume(kafka, "events-1")?;
     damage_disk(&folder)?;
@@ -101,7 +101,8 @@ fn damage_disk(volume: &Path) -> Result<()> {
 
 /// Deletes the volumes of two of three combined nodes, and follows the guide.
 pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let reader = start_with_a_record(kafka, &[])?;
+    kafka.install_chart(&[])?;
+    let reader = write_record(kafka)?;
     let refused = kafka.run_plugin(&["recover-quorum", "--confirm"])?;
     let is_refused = refused.code() == 2 && refused.output().contains("RecoveryLeaderExists");
     kafka.context.verify_observed("a quorum with a leader is not recovered", is_refused, refused.output())?;
