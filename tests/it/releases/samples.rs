@@ -43,7 +43,7 @@ pub(crate) fn inject(cluster: &LocalCluster, manifest: &Path) -> Output {
 
 fn check_settings(sample: &Path) -> Vec<String> {
     let settings = fs::read_to_string(sample).unwrap();
-    let cluster = cluster_with(&settings);
+    let cluster = cluster_with(&with_own_disk(&settings));
     let stateful_set = settings.split_once("statefulSet: ").unwrap().1.lines().next().unwrap();
     let explained = cluster.run(&["explain", "--pod-name", &format!("{stateful_set}-0")], &[NAMESPACE_VARIABLE]);
     refusal("new-cluster", &new_cluster(&cluster, &settings))
@@ -82,6 +82,14 @@ fn check_manifest(sample: &Path, surface: &Surface) -> Vec<String> {
         }
     }
     found
+}
+
+/// `explain` inspects the log directory, and only root could create the default one on this machine.
+fn with_own_disk(settings: &str) -> String {
+    if settings.contains("\nstorage:") {
+        return settings.to_owned();
+    }
+    format!("{settings}storage: {{logDirs: ['{WORK}/data']}}\n")
 }
 
 fn cluster_with(settings: &str) -> LocalCluster {
