@@ -100,7 +100,7 @@ print_missing_prerequisites() {
         || print_missing python3 "install Python 3.9 or newer"
 
     if [[ "${3-}" == --push ]] && ! has_program crane; then
-        print_missing crane "install it from https://github.com/google/go-containerregistry"
+        print_missing crane "install it; it is part of go-containerregistry"
     fi
     if [[ "$1" == --load ]] && ! has_program "${LOADER[0]}"; then
         print_missing "${LOADER[0]}" "install it; it loads the image into the cluster of kubectl's current context"

@@ -40,7 +40,7 @@ has_program() {
 print_missing_rust() {
     local libraries
     if ! has_program cargo || ! libraries="$(cd "$REPO_DIR" && rustc --print target-libdir --target "$1")"; then
-        print_missing "cargo and rustc" "install Rust from https://rustup.rs"
+        print_missing "cargo and rustc" "install Rust with rustup"
     elif [[ ! -d "$libraries" ]]; then
         print_missing "Rust's target $1" "run rustup target add $1"
     fi
