@@ -8,16 +8,16 @@ RUST_RELEASE="$(sed -n 's/^channel = "\(.*\)"/\1/p' "$REPO_DIR/rust-toolchain.to
 # Rust comes first, because apt cannot install it. If it is missing, nothing else is installed.
 install_compilers() {
     find_rust
-    command -v cc >/dev/null || "$E2E_DIR/install-packages.sh" gcc libc6-dev || die 2 "no C compiler found; as root, run: apt-get install gcc libc6-dev"
+    has_program cc || "$E2E_DIR/install-packages.sh" gcc libc6-dev || die 2 "no C compiler found; as root, run: apt-get install gcc libc6-dev"
 }
 
 # Ends the script if a program for the cases with Kafka is missing, and cannot be installed.
 check_kafka_tools() {
     local missing=()
-    command -v cc >/dev/null || missing+=(gcc libc6-dev)
-    has_jdk || command -v micromamba >/dev/null || missing+=("$(jdk_package)")
-    command -v mvn >/dev/null || missing+=(maven)
-    command -v openssl >/dev/null || missing+=(openssl)
+    has_program cc || missing+=(gcc libc6-dev)
+    has_jdk || has_program micromamba || missing+=("$(jdk_package)")
+    has_program mvn || missing+=(maven)
+    has_program openssl || missing+=(openssl)
 
     if ((${#missing[@]} > 0)) && ! can_install_packages; then
         die 2 "programs are missing, and this user cannot install them; as root on Debian or Ubuntu, run: apt-get install ${missing[*]}"
@@ -49,7 +49,7 @@ warn_about_pods() {
     if [[ "$(id -u)" != 0 ]]; then
         log "warning: the cases in pods need root; to include them, run: sudo env \"HOME=\$HOME\" \"PATH=\$PATH\" $0 $*"
     fi
-    command -v micromamba >/dev/null || log "warning: Kubernetes, Helm and Go are installed with micromamba, which is not in PATH"
+    has_program micromamba || log "warning: Kubernetes, Helm and Go are installed with micromamba, which is not in PATH"
 }
 
 # Adds the pinned Rust release to PATH, and installs it with rustup if needed.
@@ -57,7 +57,7 @@ find_rust() {
     if [[ -d "$HOME/.cargo/bin" ]]; then
         PATH="$HOME/.cargo/bin:$PATH"
     fi
-    if command -v rustup >/dev/null; then
+    if has_program rustup; then
         if [[ $'\n'"$(rustup toolchain list)" != *$'\n'"$RUST_RELEASE-"* ]]; then
             log "installing Rust $RUST_RELEASE with rustup ..."
             retry rustup toolchain install "$RUST_RELEASE" --profile minimal --component rustfmt --component clippy \
@@ -65,7 +65,7 @@ find_rust() {
         fi
         return
     fi
-    if ! command -v cargo >/dev/null || [[ "$(cargo --version)" != "cargo $RUST_RELEASE "* ]]; then
+    if ! has_program cargo || [[ "$(cargo --version)" != "cargo $RUST_RELEASE "* ]]; then
         die 2 "Rust $RUST_RELEASE and rustup are missing; install rustup, then run this again"
     fi
 }

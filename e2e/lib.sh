@@ -26,7 +26,7 @@ as_root() {
 
 # sudo may ask for a password.
 can_install_packages() {
-    command -v apt-get >/dev/null && as_root true 2>/dev/null
+    has_program apt-get && as_root true 2>/dev/null
 }
 
 # Sets CARGO_TARGET_DIR to a folder in the cache, so that a new clone compiles only kraftlet and not its dependencies.
