@@ -51,7 +51,7 @@
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
 //! | [`reload`] | the TLS channels of a node, how they reload their stores, and how a reload is verified |
 //! | [`clients`] | the clients that the nodes have seen |
-//! | [`state`] | the stored records of a cluster: its identity, revocations and last recovery, and the ends of its logs |
+//! | [`state`] | the stored records of a cluster: its identity, CAs, revocations and last recovery, and the ends of its logs |
 //! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
 //! | [`health`] | the snapshot of a node, and its probes, metrics and status |
 //! | [`agent_api`] | the agent's HTTP routes, orders, server, client and page |
@@ -70,6 +70,7 @@
 //! | [`operations::replacement`] | the replacement of a lost machine or disk |
 //! | [`operations::recovery`] | the recovery of a lost quorum |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
+//! | [`operations::rotation`] | the rotation of a CA on call |
 //!
 //! | programs | content |
 //! |---|---|

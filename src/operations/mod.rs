@@ -18,3 +18,4 @@ pub mod replacement;
 pub mod outage;
 pub mod recovery;
 pub mod access;
+pub mod rotation;

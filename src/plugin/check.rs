@@ -17,7 +17,7 @@ use crate::kubernetes::{
 };
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
-use crate::signer::COMPONENT;
+use crate::state::COMPONENT;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:

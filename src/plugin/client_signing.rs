@@ -12,10 +12,8 @@ use crate::kubernetes::{ApiError, ApiResource, roots_key};
 use crate::pki::{Certificate, LeafRequest, MAX_BACKDATED_BY, PrivateKey, public_key_info, random_serial};
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterSession, CommandAccess};
-use crate::signer::{
-    COMPONENT, COMPONENT_CA, CaOrigin, CaSecret, ClientRequest, SignerRefusal, new_client_request, parse_ca_secret,
-};
-use crate::state::PublishedCaStatus;
+use crate::signer::{ClientRequest, SignerRefusal, new_client_request};
+use crate::state::{COMPONENT, COMPONENT_CA, CaOrigin, CaSecret, PublishedCaStatus, parse_ca_secret};
 use crate::{pki, session};
 
 #[derive(Debug)]

@@ -14,9 +14,6 @@ mod signer;
 mod client_signing;
 mod client;
 mod renew;
-mod rotation_observer;
-mod rotation_actions;
-mod rotate_ca;
 mod forget_old_trust;
 mod log_level;
 mod restart;
@@ -35,7 +32,8 @@ use crate::operations::adoption::KubectlAdoptArgs;
 use crate::operations::membership::{KubectlDrainArgs, KubectlRebalanceArgs, KubectlScaleArgs, KubectlUpgradeArgs};
 use crate::operations::recovery::KubectlRecoverQuorumArgs;
 use crate::operations::replacement::KubectlReplaceArgs;
-use crate::operations::{access, adoption, membership, recovery, replacement};
+use crate::operations::rotation::KubectlRotateCaArgs;
+use crate::operations::{access, adoption, membership, recovery, replacement, rotation};
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::doctor::KubectlDoctorArgs;
@@ -45,7 +43,6 @@ use crate::plugin::life::{KubectlEnlargeArgs, KubectlRemoveArgs, KubectlStartArg
 use crate::plugin::log_level::KubectlLogLevelArgs;
 use crate::plugin::renew::KubectlRenewArgs;
 use crate::plugin::restart::KubectlRestartArgs;
-use crate::plugin::rotate_ca::KubectlRotateCaArgs;
 use crate::plugin::signer::KubectlSignerCommand;
 use crate::plugin::status::KubectlStatusArgs;
 use crate::program::{CommandError, CommandOutput};
@@ -183,7 +180,7 @@ pub fn run(line: &KubectlCommandLine) -> Result<CommandOutput, CommandError> {
         KubectlCommand::Adopt(args) => adoption::adopt(cluster, args),
         KubectlCommand::Renew(args) => renew::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Revoke(args) => access::revoke(cluster, args),
-        KubectlCommand::RotateCa(args) => rotate_ca::run(cluster, args).map(|()| CommandOutput::default()),
+        KubectlCommand::RotateCa(args) => rotation::rotate_ca(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::ForgetOldTrust(args) => forget_old_trust::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::LogLevel(args) => log_level::run(cluster, args).map(|()| CommandOutput::default()),
         KubectlCommand::Upgrade(args) => membership::upgrade_command(cluster, args).map(|()| CommandOutput::default()),

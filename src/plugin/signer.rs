@@ -13,7 +13,8 @@ use crate::kubernetes::TRUST_CONFIG_MAP;
 use crate::on_call::span;
 use crate::program::{CommandError, Exit, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, published_data, with_cluster};
-use crate::signer::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
+use crate::signer::ClusterSigningPolicy;
+use crate::state::{ALLOWED_NAMES, CaOrigin};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KubectlSignerCommand {

@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use crate::signer::objects::CaOwner;
+use crate::state::CaOwner;
 
 /// A value of `--allowed-name`.
 #[derive(Debug, Clone)]

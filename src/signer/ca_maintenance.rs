@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::base::HasReason;
 use crate::kubernetes::ApiResult;
 use crate::program::LoggedReasons;
-use crate::signer::ca_replacement::CaReplacementSchedule;
 use crate::signer::ca_store::CaStore;
 use crate::signer::lease_client::Leadership;
-use crate::signer::objects::{CaOwner, SecretKeys};
+use crate::signer::objects::SecretKeys;
 use crate::signer::{CA_CHECK_INTERVAL, RETRY_INTERVAL};
+use crate::state::{CaOwner, CaReplacementSchedule};
 
 /// An order has no label, so the watch does not report it, nor that the trust anchors of a removed cluster are gone.
 const LOST_CA_INTERVAL: Duration = Duration::from_secs(30);

@@ -17,11 +17,10 @@
 //! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
 
 use crate::base::{Reason, ReportedError};
-use crate::signer::ca_secret;
-use crate::signer::ca_secret::IssuingCa;
-use crate::signer::objects::{CaOwner, CaSecret};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
+use crate::state;
+use crate::state::{CaOwner, CaSecret, IssuingCa};
 
 /// Its value is the SHA-256 of the published trust anchors, in hex.
 const ORDER_KEY: &str = "replace-ca";
@@ -47,7 +46,7 @@ pub(crate) fn is_order(secret: &CaSecret) -> bool {
 
 /// Refuses an order for other trust anchors than the published ones.
 pub(crate) fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) -> Result<(), SignerRefusal> {
-    ca_secret::check_format(order).map_err(SignerRefusal::unusable_ca)?;
+    state::check_format(order).map_err(SignerRefusal::unusable_ca)?;
     let Some(published) = published else { return Ok(()) };
     let ordered = order.data.get(ORDER_KEY).map(|value| value.expose().trim_ascii());
     let digest = published.digest().to_string();
@@ -134,13 +133,13 @@ pub(crate) fn migrated(namespace: &str, former: CaSecret) -> Result<(CaSecret, I
         let message = format!("the CA in the namespace {} cannot be copied", former.metadata.namespace);
         SignerRefusal::unusable_ca(ReportedError::context(error, message))
     };
-    ca_secret::check_format(&former).map_err(unusable)?;
+    state::check_format(&former).map_err(unusable)?;
     let is_kept = |(name, _): &(String, String)| !DEPLOYMENT_TOOL_PREFIXES.iter().any(|tool| name.starts_with(tool));
     let mut copy = CaSecret::empty(namespace, &former.metadata.name);
     copy.metadata.labels = former.metadata.labels.into_iter().filter(is_kept).collect();
     copy.metadata.annotations = former.metadata.annotations.into_iter().filter(is_kept).collect();
     copy.data = former.data;
-    let copy = ca_secret::in_current_format(copy);
-    let issuer = ca_secret::parse_ca_secret(&copy).map_err(unusable)?;
+    let copy = state::in_current_format(copy);
+    let issuer = state::parse_ca_secret(&copy).map_err(unusable)?;
     Ok((copy, issuer))
 }

@@ -10,10 +10,8 @@ use crate::certificates::{CaLocation, first_ca_expiry};
 use crate::clients::{PresentedCertificate, SerialNumber};
 use crate::pki;
 use crate::program::whole_time;
-use crate::signer::ca_replacement::CaReplacementSchedule;
-use crate::signer::ca_secret::IssuingCa;
 use crate::signer::former_ca::FormerCa;
-use crate::signer::objects::CaOwner;
+use crate::state::{CaOwner, CaReplacementSchedule, IssuingCa};
 
 const DAY: Duration = Duration::from_hours(24);
 

@@ -19,20 +19,22 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePat
 use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, MAX_LIFETIME, generate_key, random_serial};
 use crate::program::{InvolvedObject, NewEvent, ServingCertificate, whole_time};
 use crate::signer::allowed_name::AllowedName;
-use crate::signer::ca_replacement::{CaReplacementSchedule, CaReplacementStep};
-use crate::signer::ca_secret::{IssuingCa, LEAVES_UNTIL, RESTORE};
 use crate::signer::ca_tenant::{CaRequester, CaTenant};
 use crate::signer::former_ca::FormerCa;
 use crate::signer::former_ca_store::FormerCaStore;
 use crate::signer::lost_cas::LostCas;
 use crate::signer::metrics::CaDeadlines;
-use crate::signer::objects::{CaOwner, CaSecret, NamespaceObject, SecretKeys};
-use crate::signer::policy::{CaOrigin, ClusterSigningPolicy};
+use crate::signer::objects::{NamespaceObject, SecretKeys};
+use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::signer::trust_publisher::TrustPublisher;
-use crate::signer::{ca_recovery, ca_replacement, ca_secret, ca_status, former_ca};
-use crate::state::PublishedCaStatus;
+use crate::signer::{ca_recovery, ca_status, former_ca};
+use crate::state;
+use crate::state::{
+    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LEAVES_UNTIL, PublishedCaStatus,
+    RESTORE,
+};
 
 #[derive(Debug)]
 pub struct CaStore {
@@ -166,7 +168,7 @@ impl CaStore {
         let unrecorded_end = |issuer: &IssuingCa| {
             let state = issuer.replacement_state.filter(|_| is_of_cluster)?;
             let end = now.checked_add(life).unwrap_or(now).min(issuer.ca.certificate().not_after());
-            ca_replacement::extended_leaves_until(&state, end, now)
+            state::extended_leaves_until(&state, end, now)
         };
         let cached = || {
             let known = lock(&self.cache);
@@ -183,7 +185,7 @@ impl CaStore {
         let found = self.read_or_create(owner).await?;
         let (secret, mut issuer) = if is_of_cluster { self.apply_due_steps(owner, found).await? } else { found };
         if let Some(until) = unrecorded_end(&issuer) {
-            (_, issuer) = self.replace(&ca_secret::with_time(secret, LEAVES_UNTIL, until)).await?;
+            (_, issuer) = self.replace(&state::with_time(secret, LEAVES_UNTIL, until)).await?;
         }
         Ok(self.insert_cached(owner, issuer))
     }
@@ -333,13 +335,13 @@ impl CaStore {
         owner: &CaOwner,
         (mut secret, mut issuer): StoredCa,
     ) -> Result<StoredCa, SignerRefusal> {
-        if ca_secret::has_outdated_format(&secret) {
-            (secret, issuer) = self.replace(&ca_secret::in_current_format(secret)).await?;
+        if state::has_outdated_format(&secret) {
+            (secret, issuer) = self.replace(&state::in_current_format(secret)).await?;
         }
         for _ in 0..MAX_STEPS {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
-            let step = ca_replacement::next_step(&state, &self.schedule, now);
+            let step = state::next_ca_step(&state, &self.schedule, now);
             let (reason, message) = match step {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
@@ -357,8 +359,8 @@ impl CaStore {
                     (Reason::NextCaTrusted, message)
                 }
                 CaReplacementStep::SignWithNext => {
-                    if ca_replacement::is_abrupt(&state, now) {
-                        let current = ca_secret::without_next_ca(secret.clone());
+                    if state::is_abrupt(&state, now) {
+                        let current = state::without_next_ca(secret.clone());
                         self.keep_copy(owner, &current, "it is not valid by the signer's clock, and is replaced")
                             .await?;
                     }
@@ -367,7 +369,7 @@ impl CaStore {
                 }
                 CaReplacementStep::RemoveOld => (Reason::OldCaRemoved, "the old CA is no longer trusted".to_owned()),
             };
-            let changed = ca_secret::after_step(secret, &state, step, || self.new_ca(owner), now)?;
+            let changed = state::after_step(secret, &state, step, || self.new_ca(owner), now)?;
             (secret, issuer) = self.replace(&changed).await?;
             tracing::info!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
             self.queue_ca_event(owner, EventType::Normal, reason, &message);
@@ -402,7 +404,7 @@ impl CaStore {
         self.check_ca_count(owner).await?;
         let name = owner.to_string();
         let ca = self.new_ca(owner)?;
-        let secret = ca_secret::new_ca_secret(&self.namespace, &name, &ca);
+        let secret = state::new_ca_secret(&self.namespace, &name, &ca);
         let place = self.secret_path(&name)?;
         let created = self.api.create(&place.collection(), &secret).await;
         if created.as_ref().is_err_and(ApiError::is_conflict) {
@@ -430,7 +432,7 @@ impl CaStore {
     async fn accept(&self, owner: &CaOwner, secret: CaSecret) -> Result<StoredCa, SignerRefusal> {
         let (secret, issuer) = parse(Ok(secret))?;
         if self.former_namespace.is_some()
-            && ca_secret::has_outdated_format(&secret)
+            && state::has_outdated_format(&secret)
             && let Some(published) = self.publisher.observe(owner).await?
             && !published.has_any_of(&issuer.anchors)
             && let Some(former) = self.find_former(owner).await?
@@ -478,7 +480,7 @@ impl CaStore {
         published: Option<&PublishedTrust>,
     ) -> Result<StoredCa, SignerRefusal> {
         ca_recovery::check_order(&order, published)?;
-        let secret = ca_secret::with_first_ca(order, &self.new_ca(owner)?);
+        let secret = state::with_first_ca(order, &self.new_ca(owner)?);
         let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
         let message = "a new CA has been created as ordered; clients need it, and a new certificate";
         self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await
@@ -633,7 +635,7 @@ impl CaStore {
             }
             return self.read_or_create(owner).await;
         };
-        let empty = ca_secret::in_current_format(CaSecret::empty(&self.namespace, &owner.to_string()));
+        let empty = state::in_current_format(CaSecret::empty(&self.namespace, &owner.to_string()));
         let secret = own.returned_to(empty);
         check_usable(own, &secret)?;
         let created = parse(self.api.create(&self.secret_path(&secret.metadata.name)?.collection(), &secret).await)?;
@@ -665,7 +667,7 @@ impl CaStore {
             let copy = FormerCa::copy_of(owner, &secret, SystemTime::now());
             former_ca::check_room(owner, &former, &copy)?;
             self.former_cas.store(&copy).await?;
-            let changed = ca_secret::with_first_ca(former_ca::without_ca(secret), &self.new_ca(owner)?);
+            let changed = state::with_first_ca(former_ca::without_ca(secret), &self.new_ca(owner)?);
             self.replace(&tenant.recorded_in(changed)).await?;
             let message = format!(
                 "the CA was that of another cluster in a former namespace; this one has a new CA, and Secret {} keeps \
@@ -787,16 +789,16 @@ impl CaStore {
 /// Refuses to write a Secret in which the `returning` CA could not sign.
 fn check_usable(returning: &FormerCa, changed: &CaSecret) -> Result<(), SignerRefusal> {
     let message = format!("the CA in Secret {} cannot return; restore that Secret, or delete it", returning.name());
-    ca_secret::parse_ca_secret(changed).map(drop).map_err(|error| SignerRefusal::unusable_ca(error.context(message)))
+    state::parse_ca_secret(changed).map(drop).map_err(|error| SignerRefusal::unusable_ca(error.context(message)))
 }
 
 fn ca_selector() -> String {
-    format!("{}={}", ca_secret::COMPONENT, ca_secret::COMPONENT_CA)
+    format!("{}={}", state::COMPONENT, state::COMPONENT_CA)
 }
 
 fn parse(response: ApiResult<CaSecret>) -> Result<StoredCa, SignerRefusal> {
     let secret = response.map_err(SignerRefusal::api_error(CA_SECRET))?;
-    let issuer = ca_secret::parse_ca_secret(&secret).map_err(SignerRefusal::unusable_ca)?;
+    let issuer = state::parse_ca_secret(&secret).map_err(SignerRefusal::unusable_ca)?;
     Ok((secret, issuer))
 }
 
@@ -822,7 +824,7 @@ mod tests {
         let schedule = CaReplacementSchedule {
             lifetime: CACHE_TTL,
             renew_point,
-            trusted_first: ca_replacement::TrustFirst::Exactly(CACHE_TTL),
+            trusted_first: state::TrustFirst::Exactly(CACHE_TTL),
         };
         let store = CaStore::new(api, "system", "x/y", CACHE_TTL, schedule, mpsc::channel(1).0);
         let mut locks = Vec::new();

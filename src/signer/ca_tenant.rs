@@ -16,13 +16,11 @@
 use std::fmt;
 
 use crate::base::Reason;
-use crate::signer::ca_secret;
-use crate::signer::ca_secret::{EARLIER_CLUSTER_IDS, IssuingCa, TENANT};
 use crate::signer::former_ca::FormerCa;
-use crate::signer::objects::{CaSecret, SecretBytes};
-use crate::signer::policy::CaOrigin;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
+use crate::state;
+use crate::state::{CaOrigin, CaSecret, EARLIER_CLUSTER_IDS, IssuingCa, SecretBytes, TENANT};
 
 #[derive(Debug)]
 pub(crate) struct CaTenant<'a> {
@@ -59,7 +57,7 @@ impl CaTenant<'_> {
 
     /// A CA without a tenant is new, was ordered, or is older than 0.3.0. It is for the first cluster that asks.
     pub(crate) fn owns(&self, secret: &CaSecret) -> bool {
-        let known = ca_secret::cluster_ids(secret);
+        let known = state::cluster_ids(secret);
         known.is_empty() || known.contains(&self.cluster_id)
     }
 
@@ -89,7 +87,7 @@ impl CaTenant<'_> {
     }
 
     pub(crate) fn recorded_in(&self, mut secret: CaSecret) -> CaSecret {
-        let mut earlier = ca_secret::cluster_ids(&secret);
+        let mut earlier = state::cluster_ids(&secret);
         earlier.retain(|cluster_id| *cluster_id != self.cluster_id);
         earlier.truncate(MAX_EARLIER_IDS);
         let earlier = earlier.join("\n");

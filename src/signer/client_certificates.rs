@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::base::{Reason, ReportedError};
 use crate::kubernetes::{CLUSTER_ANNOTATION, is_dns_name};
 use crate::pki::KeyOnlyRequest;
-use crate::signer::objects::{CaOwner, SecretBytes};
+use crate::state::{CaOwner, SecretBytes};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

@@ -18,9 +18,9 @@ use crate::program::{LoggedReasons, whole_time};
 use crate::signer::RETRY_INTERVAL;
 use crate::signer::client_certificates::ClientRequest;
 use crate::signer::lease_client::Leadership;
-use crate::signer::objects::CaOwner;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::signing_service::{SigningService, invalid_csr};
+use crate::state::CaOwner;
 
 const REQUESTS: ApiResource = ApiResource::CERTIFICATE_SIGNING_REQUESTS;
 

@@ -5,8 +5,8 @@ use crate::certificates::LeafSpec;
 use crate::cluster::{Cluster, ConfiguredSource};
 use crate::kubernetes::{PodMetadata, PodName};
 use crate::pki::{KeyOnlyRequest, RenewPoint};
-use crate::signer::objects::CaOwner;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::state::CaOwner;
 use crate::workloads::Pod;
 
 /// Where a request comes from; this has to match the certificate's source in the settings.

@@ -11,14 +11,13 @@ use zeroize::Zeroizing;
 
 use crate::base::Reason;
 use crate::pki::Fingerprint;
-use crate::signer::ca_secret;
-use crate::signer::ca_secret::{
-    CA_ANNOTATION, FORMAT, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, ROTATE, TENANT,
-};
-use crate::signer::objects::{CaOwner, CaSecret};
-use crate::signer::policy::ALLOWED_NAMES;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
+use crate::state;
+use crate::state::{
+    ALLOWED_NAMES, CA_ANNOTATION, CaOwner, CaSecret, FORMAT, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE,
+    ROTATE, TENANT,
+};
 
 #[derive(Debug)]
 pub(crate) struct FormerCa(CaSecret);
@@ -45,7 +44,7 @@ impl FormerCa {
         parts.extend(["tls.key", "next.key", "old.key"].iter().filter_map(|key| Some(secret.data.get(*key)?.expose())));
         let digest = Fingerprint::of(&Zeroizing::new(parts.concat())).to_string();
         let empty = CaSecret::empty(&secret.metadata.namespace, &format!("{NAME_PREFIX}{digest:.16}"));
-        let mut copy = ca_secret::in_current_format(with_ca_of(empty, secret));
+        let mut copy = state::in_current_format(with_ca_of(empty, secret));
         copy.metadata.labels.extend(labels(owner).map(|(name, value)| (name.to_owned(), value.to_owned())));
         copy.metadata.annotations.insert(CA_ANNOTATION.to_owned(), owner.to_string());
         let now = Timestamp::try_from(now).unwrap_or_default();
@@ -82,11 +81,11 @@ impl FormerCa {
 
     /// Empty if its tenant is unknown.
     pub(crate) fn cluster_ids(&self) -> Vec<&str> {
-        ca_secret::cluster_ids(&self.0)
+        state::cluster_ids(&self.0)
     }
 
     pub(crate) fn is_in(&self, published: &PublishedTrust) -> bool {
-        ca_secret::certificates(&self.0, "tls.crt").is_ok_and(|found| published.has_any_of(&found))
+        state::certificates(&self.0, "tls.crt").is_ok_and(|found| published.has_any_of(&found))
     }
 
     /// The Secret of a cluster with this CA instead of its present one.

@@ -15,8 +15,8 @@ use crate::base::{HasReason, error_chain, lock};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 use crate::signer::former_ca;
 use crate::signer::former_ca::FormerCa;
-use crate::signer::objects::{CaOwner, CaSecret};
 use crate::signer::refusal::SignerRefusal;
+use crate::state::{CaOwner, CaSecret};
 
 #[derive(Debug)]
 pub(crate) struct FormerCaStore {

@@ -10,10 +10,10 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, Listener, bootstrap_address, host_port};
 use crate::kafka::ClusterId;
 use crate::kubernetes::{CLIENT_ANNOTATION, CLUSTER_ANNOTATION, PodMetadata, SettingsReference};
-use crate::signer::objects::CaOwner;
 use crate::signer::pod_claim;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::state::CaOwner;
 use crate::workloads::Pod;
 
 #[derive(Debug)]

@@ -10,13 +10,13 @@ use crate::certificates::{ClientAccess, SignerApiResponse};
 use crate::kubernetes::ApiResource;
 use crate::pki::{KeyAlgorithm, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::whole_time;
-use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::injected_client;
 use crate::signer::injected_client::{PermittedClient, SettingsWitnesses};
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::signing_service::{SigningService, invalid_csr};
+use crate::state::IssuingCa;
 use crate::workloads::Pod;
 
 /// Issues a certificate for the key in `csr` to the pod that the token identifies. Without `csr`, the response has

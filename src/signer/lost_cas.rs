@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::Reason;
-use crate::signer::objects::CaOwner;
+use crate::state::CaOwner;
 
 /// Each CA with the reason of its last refusal.
 #[derive(Debug, Clone, Default)]

@@ -12,7 +12,7 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::base::Reason;
 use crate::base::reporting::HealthCondition;
 use crate::signer::lost_cas::LostCas;
-use crate::signer::objects::CaOwner;
+use crate::state::CaOwner;
 
 /// The CAs that need a person by some date.
 pub type CaDeadlines = BTreeMap<CaOwner, HealthCondition>;

@@ -5,7 +5,7 @@
 //! in the certificate. Only the public key is taken from the request.
 //!
 //! [`pod_claim`] checks the pod, [`configured_certificate`] determines the certificate, [`policy`] permits it,
-//! [`ca_replacement`] plans the replacement of a CA, [`ca_recovery`] decides about a CA that is not in its Secret, and
+//! [`crate::state::next_ca_step`] plans the replacement of a CA, [`ca_recovery`] decides about a CA that is not in its Secret, and
 //! [`election`] elects the leader. [`client_certificates`] signs the requests for Kafka clients that a person has
 //! approved, and [`injected_client`] decides about the pods of applications.
 //!
@@ -16,10 +16,7 @@ mod objects;
 mod configured_certificate;
 mod allowed_name;
 mod policy;
-mod ca_replacement;
 mod trust_first;
-mod ca_secret;
-mod ca_rotation_order;
 mod trust;
 mod former_ca;
 mod ca_status;
@@ -44,11 +41,6 @@ mod client_certificates;
 mod ca_maintenance;
 mod client_signing;
 
-pub use ca_replacement::{CaReplacementSchedule, CaReplacementStep, TrustFirst, extended_leaves_until, next_step};
-pub use ca_rotation_order::{CaGenerations, CaRotationOrder};
-pub use ca_secret::{
-    COMPONENT, COMPONENT_CA, IssuingCa, LEAVES_UNTIL, after_step, new_ca_secret, parse_ca_secret, with_time,
-};
 pub use ca_status::{LIMITED_CA, ca_deadline, leaves_end_within_days};
 pub use ca_store::CaStore;
 pub use ca_tenant::CaRequester;
@@ -57,10 +49,9 @@ pub(crate) use former_ca::selector as former_ca_selector;
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
 pub use metrics::{CaDeadlines, SignerMetrics};
-pub use objects::{CaOwner, CaSecret};
 pub use pod_certificate_request::PodCertificateRequest;
 pub use pod_claim::check_claims;
-pub use policy::{ALLOWED_NAMES, CaOrigin, ClusterSigningPolicy};
+pub use policy::ClusterSigningPolicy;
 pub use refusal::SignerRefusal;
 pub use server::handle_request;
 pub use signing_service::{SignerRateLimits, SigningService};
@@ -86,6 +77,7 @@ use crate::program::{
 use crate::signer::allowed_name::AllowedName;
 use crate::signer::lease_client::LeaseCandidate;
 use crate::signer::trust_first::TrustFirstParser;
+use crate::state::{CaReplacementSchedule, TrustFirst};
 use crate::{program, signer};
 
 /// Issue certificates to the pods of all clusters; runs in the cluster, with two replicas.

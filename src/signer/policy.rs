@@ -10,6 +10,7 @@ use crate::base::Reason;
 use crate::pki::Host;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
+use crate::state::{ALLOWED_NAMES, CaOrigin};
 use crate::workloads::Pod;
 
 /// What the signer issues to the pods of one cluster. Published for people, beside the cluster's trust anchors.
@@ -22,19 +23,6 @@ pub struct ClusterSigningPolicy {
     /// The entries of [`ALLOWED_NAMES`] and of `--allowed-name`: names in addition to those of the pod and its Service.
     pub allowed_names: Vec<String>,
 }
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum CaOrigin {
-    /// The signer has created it for one cluster.
-    OfOneCluster,
-    /// A user provides it.
-    Brought,
-}
-
-/// Annotation of a CA's Secret: additional names for its leaves, separated by spaces or commas. An entry with a
-/// leading dot (`.kafka.example.com`) permits all names below it.
-pub const ALLOWED_NAMES: &str = "kraftlet.dev/allowed-names";
 
 /// A node has a few listeners, each with one name, and some aliases.
 const MAX_NAMES: usize = 64;
@@ -142,7 +130,7 @@ mod tests {
     use crate::base::HasReason;
     use crate::certificates::LeafSpec;
     use crate::pki::{KeyAlgorithm, RenewPoint};
-    use crate::signer::objects::CaOwner;
+    use crate::state::CaOwner;
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

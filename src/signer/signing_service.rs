@@ -18,19 +18,18 @@ use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiError, ApiResource, SETTINGS_KEY};
 use crate::pki::{Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{InvolvedObject, NewEvent, whole_time};
-use crate::signer::ca_secret::IssuingCa;
 use crate::signer::ca_store::CaStore;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::lease_client::Leadership;
 use crate::signer::metrics::SignerMetrics;
-use crate::signer::objects::{CaOwner, SettingsConfigMap, TokenReview};
+use crate::signer::objects::{SettingsConfigMap, TokenReview};
 use crate::signer::pod_certificate_request::PodCertificateRequest;
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
-use crate::state::STATE_CONFIG_MAP;
+use crate::state::{CaOwner, IssuingCa, STATE_CONFIG_MAP};
 use crate::workloads::{KnownMetadata, Pod};
 use crate::{cluster, state};
 
@@ -459,7 +458,7 @@ mod tests {
     use crate::base::HasReason;
     use crate::kubernetes::{ApiClient, MAX_OBJECT_BYTES};
     use crate::pki::RenewPoint;
-    use crate::signer::ca_replacement::{CaReplacementSchedule, TrustFirst};
+    use crate::state::{CaReplacementSchedule, TrustFirst};
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

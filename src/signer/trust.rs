@@ -7,9 +7,8 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::{SERVING_CA_CONFIG_MAP, TRUST_CONFIG_MAP};
 use crate::pki::{Certificate, Fingerprint};
-use crate::signer::objects::CaOwner;
-use crate::signer::policy::{CaOrigin, ClusterSigningPolicy};
-use crate::state::PublishedCaStatus;
+use crate::signer::policy::ClusterSigningPolicy;
+use crate::state::{CaOrigin, CaOwner, PublishedCaStatus};
 use crate::{kubernetes, pki};
 
 /// The trust anchors of one CA, as they were read back.
@@ -128,7 +127,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::signer::policy::CaOrigin;
+    use crate::state::CaOrigin;
 
     #[test]
     fn trust_anchors_are_published_beside_the_pods() {

@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, Command, Error};
 
 use crate::cluster::parse_lifetime;
-use crate::signer::ca_replacement::TrustFirst;
+use crate::state::TrustFirst;
 
 #[derive(Debug, Clone)]
 pub(crate) struct TrustFirstParser;

@@ -14,11 +14,10 @@ use crate::base::{Reason, lock};
 use crate::kubernetes;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath};
 use crate::program::whole_time;
-use crate::signer::objects::CaOwner;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;
 use crate::signer::trust::{PublishedTrust, config_map_data, config_map_name};
-use crate::state::PublishedCaStatus;
+use crate::state::{CaOwner, PublishedCaStatus};
 
 #[derive(Debug)]
 pub(crate) struct TrustPublisher {

@@ -1,5 +1,5 @@
 //! What kraftlet records about a cluster: its revoked certificates, the record of a recovery, the ends of its metadata
-//! logs, and its identity if the settings have no `clusterId`.
+//! logs, and its identity if the settings have no `clusterId`. The CAs are apart from these, in Secrets: [`ca`].
 //!
 //! Deployment tools delete, rename, replace and roll back the objects of their manifests. So these records are in the
 //! ConfigMap `kraftlet-state`, which no manifest contains, with one key for each cluster and record. The pods mount
@@ -14,7 +14,7 @@
 //!                     +--> ConfigMap of the settings -+--> also those of 0.2.0
 //! ```
 
-mod ca_status;
+mod ca;
 mod recovery_record;
 mod log_ends;
 mod revocation_list;
@@ -23,7 +23,20 @@ mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub use ca_status::PublishedCaStatus;
+pub use ca::object::{CaSecret, SecretBytes};
+pub(crate) use ca::owner::CA_NAMESPACE;
+pub use ca::owner::CaOwner;
+pub use ca::secret::{
+    ALLOWED_NAMES, COMPONENT, COMPONENT_CA, CaOrigin, IssuingCa, LEAVES_UNTIL, after_step, new_ca_secret,
+    parse_ca_secret, with_time,
+};
+pub(crate) use ca::secret::{
+    CA_ANNOTATION, EARLIER_CLUSTER_IDS, FORMAT, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, ROTATE, TENANT, certificates,
+    check_format, cluster_ids, has_outdated_format, in_current_format, with_first_ca, without_next_ca,
+};
+pub(crate) use ca::stages::is_abrupt;
+pub use ca::stages::{CaReplacementSchedule, CaReplacementStep, TrustFirst, extended_leaves_until, next_ca_step};
+pub use ca::status::PublishedCaStatus;
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{

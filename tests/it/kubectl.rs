@@ -17,7 +17,7 @@ use kraftlet::pki::{
     random_serial, read_keystore_pkcs12, read_truststore_pkcs12,
 };
 use kraftlet::quorum::{BrokerStatus, ListenerPort, QuorumState, StopFinding};
-use kraftlet::signer::{CaSecret, new_ca_secret};
+use kraftlet::state::{CaSecret, new_ca_secret};
 use kraftlet::{kafka, pki};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
-use kraftlet::signer::new_ca_secret;
+use kraftlet::state::new_ca_secret;
 use serde_json::{Value, json};
 
 use crate::support::client_cas::root_and_issuer;

@@ -9,7 +9,8 @@ use kraftlet::base::HasReason;
 use kraftlet::certificates::BundleSource;
 use kraftlet::pki;
 use kraftlet::pki::{ExtendedKeyUsage, KeyAlgorithm, generate_key};
-use kraftlet::signer::{LEAVES_UNTIL, new_client_request};
+use kraftlet::signer::new_client_request;
+use kraftlet::state::LEAVES_UNTIL;
 use serde_json::{Value, json};
 
 use crate::support::signer_bench::{

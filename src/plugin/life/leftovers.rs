@@ -16,9 +16,8 @@ use crate::kubernetes::{
 use crate::plugin::check::NAMESPACE as SYSTEM_NAMESPACE;
 use crate::plugin::life::named_cluster::NamedCluster;
 use crate::plugin::life::{claim_owners, recreation};
-use crate::plugin::rotation_observer::CA_NAMESPACE;
-use crate::signer::{COMPONENT, COMPONENT_CA, CaOwner, former_ca_selector};
-use crate::state::STATE_CONFIG_MAP;
+use crate::signer::former_ca_selector;
+use crate::state::{CA_NAMESPACE, COMPONENT, COMPONENT_CA, CaOwner, STATE_CONFIG_MAP};
 
 /// In the order of their deletion. The data goes first, so that an interruption leaves no disk without its ids and CA.
 #[derive(Default)]

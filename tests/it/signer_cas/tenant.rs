@@ -325,7 +325,7 @@ fn no_sequence_of_tenants_loses_or_inherits_a_ca() {
                 annotate(&bench, ALLOWED_NAMES, &own_name);
                 cas.push(found.clone());
             }
-            let issuer = kraftlet::signer::parse_ca_secret(&serde_json::from_value(found).unwrap()).unwrap();
+            let issuer = kraftlet::state::parse_ca_secret(&serde_json::from_value(found).unwrap()).unwrap();
             assert!(bundle.anchors().iter().all(|anchor| issuer.anchors.contains(anchor)), "step {step}");
             if random.happens_per_mille(100) {
                 begin_rotation(&bench);

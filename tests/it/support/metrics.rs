@@ -4,7 +4,8 @@ use kraftlet::base::Reason;
 use kraftlet::base::reporting::HealthCondition;
 use kraftlet::health;
 use kraftlet::quorum::VitalSigns;
-use kraftlet::signer::{CaOwner, LostCas, SignerMetrics};
+use kraftlet::signer::{LostCas, SignerMetrics};
+use kraftlet::state::CaOwner;
 use kraftlet::webhook::WebhookMetrics;
 
 /// The metrics of agent, webhook and signer, with a sample for each.

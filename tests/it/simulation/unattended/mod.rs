@@ -13,7 +13,7 @@ mod promtool_tests;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::certificates::CaLocation;
-use kraftlet::signer::TrustFirst;
+use kraftlet::state::TrustFirst;
 
 use super::{SeededRandom, seeds};
 use history::{ClusterHistory, ClusterPlan, ExpectedAlert};

@@ -6,11 +6,9 @@ use kraftlet::certificates::CertificateBundle;
 use kraftlet::pki::{
     Certificate, CertificateAuthority, KeyAlgorithm, LeafRequest, MAX_BACKDATED_BY, PrivateKey, RenewPoint, SignError,
 };
-use kraftlet::signer::{
-    CaDeadlines, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LostCas, SignerMetrics,
-    TrustFirst,
-};
-use kraftlet::{pki, signer};
+use kraftlet::signer::{CaDeadlines, LostCas, SignerMetrics};
+use kraftlet::state::{CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, TrustFirst};
+use kraftlet::{pki, signer, state};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 use super::{DAY, YEAR, day};
@@ -63,8 +61,8 @@ impl SimulatedSource {
         };
         let renew_point = RenewPoint::from_percent(percent).unwrap();
         let schedule = CaReplacementSchedule { lifetime: DAY * ca_days, renew_point, trusted_first };
-        let secret = signer::new_ca_secret("cas", &owner.to_string(), &new_ca(&owner, &schedule, day(0)).unwrap());
-        let created = signer::parse_ca_secret(&secret).unwrap();
+        let secret = state::new_ca_secret("cas", &owner.to_string(), &new_ca(&owner, &schedule, day(0)).unwrap());
+        let created = state::parse_ca_secret(&secret).unwrap();
         let issuer = match plan {
             SourcePlan::Signer { .. } => created,
             SourcePlan::LocalCa => IssuingCa { replacement_state: None, ..created },
@@ -84,12 +82,12 @@ impl SimulatedSource {
             self.issuer = company_ca(root_days, issuer_days, now);
         }
         while let Some(state) = self.issuer.replacement_state {
-            let step = signer::next_step(&state, &self.schedule, now);
+            let step = state::next_ca_step(&state, &self.schedule, now);
             if step == CaReplacementStep::Wait {
                 return;
             }
             let create = || new_ca(&self.owner, &self.schedule, now);
-            self.store(signer::after_step(self.secret.clone(), &state, step, create, now).unwrap());
+            self.store(state::after_step(self.secret.clone(), &state, step, create, now).unwrap());
             let keys = self
                 .secret
                 .data
@@ -111,9 +109,9 @@ impl SimulatedSource {
         };
         let leaf = self.issuer.ca.sign(&request, pki::random_serial().unwrap().stamped("", now), now)?;
         if let Some(state) = self.issuer.replacement_state
-            && let Some(until) = signer::extended_leaves_until(&state, leaf.not_after(), now)
+            && let Some(until) = state::extended_leaves_until(&state, leaf.not_after(), now)
         {
-            self.store(signer::with_time(self.secret.clone(), signer::LEAVES_UNTIL, until));
+            self.store(state::with_time(self.secret.clone(), state::LEAVES_UNTIL, until));
         }
         let IssuingCa { intermediates, anchors, roots, .. } = &self.issuer;
         let anchor = anchors[0].clone();
@@ -134,7 +132,7 @@ impl SimulatedSource {
     }
 
     fn store(&mut self, secret: CaSecret) {
-        self.issuer = signer::parse_ca_secret(&secret).unwrap();
+        self.issuer = state::parse_ca_secret(&secret).unwrap();
         self.secret = secret;
     }
 }

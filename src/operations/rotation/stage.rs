@@ -11,8 +11,8 @@ use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
 use crate::health::{ClientEngineState, ClientSidecarStatus};
 use crate::operations::access::{ClientEvidence, RotationHold};
+use crate::operations::rotation::signer_order::CaRotationOrder;
 use crate::pki::Fingerprint;
-use crate::signer::CaRotationOrder;
 
 #[derive(Debug, Clone)]
 pub(crate) struct RotationObservation {

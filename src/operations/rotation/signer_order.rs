@@ -6,12 +6,11 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::pki::Certificate;
-use crate::signer::ca_secret::{IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE};
-use crate::signer::objects::CaSecret;
+use crate::state::{CaSecret, IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE};
 
 /// The CAs of one cluster.
 #[derive(Debug, Clone)]
-pub struct CaGenerations {
+pub(crate) struct CaGenerations {
     pub signing: Certificate,
     pub next: Option<Certificate>,
     pub old: Vec<Certificate>,
@@ -20,7 +19,7 @@ pub struct CaGenerations {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CaRotationOrder {
+pub(crate) enum CaRotationOrder {
     CreateNext,
     SignWithNext,
     RemoveOld,
@@ -31,7 +30,7 @@ const LONG_AGO: &str = "2000-01-01T00:00:00Z";
 
 impl CaGenerations {
     /// `None` for a user's own CA, which the signer does not replace.
-    pub fn of(issuer: &IssuingCa) -> Option<Self> {
+    pub(crate) fn of(issuer: &IssuingCa) -> Option<Self> {
         let state = issuer.replacement_state?;
         let mut anchors = issuer.anchors.iter().cloned();
         let signing = anchors.next()?;
@@ -42,13 +41,13 @@ impl CaGenerations {
         Some(Self { signing, next, old: anchors.collect(), has_pending_step: is_preparing_next || is_ordered })
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Certificate> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Certificate> {
         std::iter::once(&self.signing).chain(&self.next).chain(&self.old)
     }
 
     /// Whether this is the subject of a CA that the signer has created for the same cluster. Those differ in their last
     /// word.
-    pub fn is_sibling(&self, subject: &str) -> bool {
+    pub(crate) fn is_sibling(&self, subject: &str) -> bool {
         let stem = |subject: &str| subject.rsplit_once(' ').map(|(stem, _)| stem.to_owned());
         stem(subject).is_some_and(|found| Some(found) == stem(self.signing.subject()))
     }
@@ -56,7 +55,7 @@ impl CaGenerations {
 
 impl CaRotationOrder {
     /// With the version, the patch cannot end another stage than the one that was observed.
-    pub fn patch(self, observed: &CaSecret) -> Value {
+    pub(crate) fn patch(self, observed: &CaSecret) -> Value {
         let annotations = match self {
             Self::CreateNext => json!({ROTATE: "now"}),
             Self::SignWithNext => json!({NEXT_TRUSTED_SINCE: LONG_AGO}),

@@ -13,12 +13,13 @@ use crate::kubernetes::{ApiResource, ResourcePath, TRUST_CONFIG_MAP};
 use crate::on_call::AgentResponse;
 use crate::operations::access;
 use crate::operations::access::RotationHold;
+use crate::operations::rotation::signer_order::CaGenerations;
+use crate::operations::rotation::stage::{NodeStore, RotationObservation};
 use crate::pki::Certificate;
-use crate::plugin::decisions::rotation_stage::{NodeStore, RotationObservation};
 use crate::program::{CommandError, Exit};
 use crate::reload::LeafStatus;
 use crate::session::{ClusterSession, SettingsConfigMap, StepError};
-use crate::signer::{CaGenerations, CaSecret, parse_ca_secret};
+use crate::state::{CA_NAMESPACE, CaSecret, parse_ca_secret};
 use crate::workloads::ClusterPod;
 use crate::{pki, session};
 
@@ -37,9 +38,6 @@ pub(crate) struct ObservedRotation {
     /// The pods in which a connection outlasts the removal of its CA.
     pub keep_connections: Vec<String>,
 }
-
-/// That of `manifests/install`.
-pub(crate) const CA_NAMESPACE: &str = "kraftlet-ca";
 
 impl<'a> RotationObserver<'a> {
     /// Refuses a cluster whose certificates are not from the signer.

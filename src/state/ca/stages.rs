@@ -89,7 +89,11 @@ impl CaReplacementSchedule {
     }
 }
 
-pub fn next_step(state: &CaReplacementState, schedule: &CaReplacementSchedule, now: SystemTime) -> CaReplacementStep {
+pub fn next_ca_step(
+    state: &CaReplacementState,
+    schedule: &CaReplacementSchedule,
+    now: SystemTime,
+) -> CaReplacementStep {
     let later = |at: SystemTime, by: Duration| at.checked_add(by).unwrap_or(at);
     // It was created while the clock was ahead, and no peer accepts its leaves yet.
     let is_from_future = |ca: Validity| later(now, MAX_CLOCK_SKEW) < ca.not_before;
@@ -214,7 +218,7 @@ mod tests {
         }
 
         fn step(&mut self, is_interrupted: bool) {
-            match next_step(&self.state, &schedule(), self.now) {
+            match next_ca_step(&self.state, &schedule(), self.now) {
                 CaReplacementStep::CreateNext => {
                     self.made += 1;
                     self.next = Some(self.made);
@@ -309,7 +313,7 @@ mod tests {
             old_until: None,
             is_requested: false,
         };
-        let check = |state: &CaReplacementState, at, want| assert_eq!(next_step(state, &schedule(), at), want);
+        let check = |state: &CaReplacementState, at, want| assert_eq!(next_ca_step(state, &schedule(), at), want);
         let second = Duration::from_secs(1);
         check(&one, now, CaReplacementStep::Wait);
         check(&one, at(54) - second, CaReplacementStep::Wait);

@@ -24,14 +24,13 @@
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
-use crate::base::{HasReason, Reason, ReportedError};
+use crate::base::{HasReason, Reason, ReportedError, reporting};
 use crate::pki;
 use crate::pki::{Certificate, CertificateAuthority, PrivateKey};
-use crate::program::whole_time;
-use crate::signer::ca_replacement::{CaReplacementState, CaReplacementStep, NextCa};
-use crate::signer::objects::{CaSecret, SecretBytes, SecretMetadata};
-use crate::signer::policy::{ALLOWED_NAMES, CaOrigin};
+use crate::state::ca::object::{CaSecret, SecretBytes, SecretMetadata};
+use crate::state::ca::stages::{CaReplacementState, CaReplacementStep, NextCa};
 
 #[derive(Debug)]
 pub struct IssuingCa {
@@ -48,6 +47,19 @@ pub struct IssuingCa {
     /// `None` for a user's own CA, which the signer never replaces.
     pub replacement_state: Option<CaReplacementState>,
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CaOrigin {
+    /// The signer has created it for one cluster.
+    OfOneCluster,
+    /// A user provides it.
+    Brought,
+}
+
+/// Annotation of a CA's Secret: additional names for its leaves, separated by spaces or commas. An entry with a
+/// leading dot (`.kafka.example.com`) permits all names below it.
+pub const ALLOWED_NAMES: &str = "kraftlet.dev/allowed-names";
 
 /// On Secrets that the signer created: the Secret's name.
 pub(crate) const CA_ANNOTATION: &str = "kraftlet.dev/ca";
@@ -297,7 +309,7 @@ fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
 /// Records a time in an annotation, rounded up to whole seconds: no leaf expires after it.
 pub fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSecret {
     let at = at.checked_add(Duration::from_millis(999)).unwrap_or(at);
-    secret.metadata.annotations.insert(annotation.to_owned(), whole_time(at));
+    secret.metadata.annotations.insert(annotation.to_owned(), format!("{:.0}", reporting::rfc3339(at)));
     secret
 }
 

@@ -12,12 +12,10 @@ use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::on_call::{parse_timeout, span};
 use crate::operations::access::{QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
+use crate::operations::rotation::actions::RotationActor;
+use crate::operations::rotation::observer::{ObservedRotation, RotationObserver};
+use crate::operations::rotation::stage::{RotationAction, RotationOverrides, RotationStage, RotationStep, next_step};
 use crate::pki::Fingerprint;
-use crate::plugin::decisions::rotation_stage::{
-    RotationAction, RotationOverrides, RotationStage, RotationStep, next_step,
-};
-use crate::plugin::rotation_actions::RotationActor;
-use crate::plugin::rotation_observer::{ObservedRotation, RotationObserver};
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, with_cluster};
 
