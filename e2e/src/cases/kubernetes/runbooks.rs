@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use regex::Regex;
 
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
@@ -28,12 +28,20 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     cause_refused_eviction(kafka)?;
 
     let reader = PageReader::new(kafka)?;
-    let (with_ca, without_ca) = split_page("runbooks.md", "## KraftletSignerCaLost")?;
+    let (first, rest) = split_page("runbooks.md", "## KraftletSignerCaLost")?;
+    let (without_ca, in_rotation) = rest.split_once("\n## ").context("no section follows")?;
     let mut done = BTreeSet::new();
-    run_commands(kafka, &reader, &with_ca, &mut done)?;
+    run_commands(kafka, &reader, &first, &mut done)?;
     kafka.stop_clients()?;
-    kafka.cluster.kubectl(&["delete", "secret", "-n", "kraftlet-ca", &format!("{}.events", kafka.namespace)])?;
-    run_commands(kafka, &reader, &without_ca, &mut done)?;
+
+    let ca = format!("secret/{}.events", kafka.namespace);
+    kafka.cluster.kubectl(&["annotate", &ca, "-n", "kraftlet-ca", "kraftlet.dev/rotate=now"])?;
+    // The last stage would wait for the clients that have ended.
+    let in_rotation = in_rotation.replace("--trusted-outside", "--trusted-outside --lock-out all");
+    run_commands(kafka, &reader, &in_rotation, &mut done)?;
+
+    kafka.cluster.kubectl(&["delete", &ca, "-n", "kraftlet-ca"])?;
+    run_commands(kafka, &reader, without_ca, &mut done)?;
     kafka.context.verify_observed("the commands of the page were found", done.len() >= MIN_COMMANDS, done.len())
 }
 
