@@ -121,6 +121,9 @@ impl RenewalExecutor {
             verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
             forgotten_anchors: self.anchors_to_remove(&source, &installed),
         };
+        // No client needs an earlier certificate of a CA that stays.
+        let renewed = installed.anchors().iter().filter(|old| source.iter().any(|kept| kept.is_same_ca(old)));
+        situation.forgotten_anchors.extend(renewed.map(Certificate::fingerprint));
         let mut planned = certificates::next_rotation_step(&situation, now);
         let mut failed_query = None;
         let is_regular = |next| certificates::is_regular_renewal(situation.installed_leaf.as_ref(), next);
