@@ -796,6 +796,22 @@ tests:
         description: 1 nodes of events in kafka have a certificate below an expired CA. Clients that check its dates cannot connect.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletcaexpired
+- name: the signer refuses a user's CA
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_signer_ca_deadline_timestamp_seconds{ca="kafka.events", reason="CaInputRefused"}', values: "31536000x30"}
+  alert_rule_test:
+  - {alertname: KraftletSignerCaRefused, eval_time: 10m}
+  - alertname: KraftletSignerCaRefused
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels: {ca: kafka.events, severity: warning}
+      exp_annotations:
+        summary: The signer refuses the next CA of kafka.events
+        description: The Secret with your CA cannot be used. The signer continues with the present CA until that expires.
+        runbook: kubectl kraftlet doctor --all-namespaces
+        runbook_url: docs/runbooks.md#kraftletsignercarefused
+
 - name: the signer has begun a rotation
   interval: 1m
   input_series:

@@ -517,6 +517,16 @@ groups:
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletsignercalost
 
+  - alert: KraftletSignerCaRefused
+    expr: min by (ca) (kraftlet_signer_ca_deadline_timestamp_seconds{reason="CaInputRefused"})
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The signer refuses the next CA of {{ $labels.ca }}
+      description: The Secret with your CA cannot be used. The signer continues with the present CA until that expires.
+      runbook: kubectl kraftlet doctor --all-namespaces
+      runbook_url: docs/runbooks.md#kraftletsignercarefused
+
   # The agents cannot report the CA of a stopped cluster, that of the signer itself, or a root above pod certificates.
   - alert: KraftletSignerCaExpiresSoon
     expr: |

@@ -41,14 +41,14 @@ pub use requirements::{CertificateRequirements, LeafAudience, PrincipalAuthoriza
 pub use schedule::RenewalSchedule;
 pub(crate) use schedule::retry_delay;
 pub use signer_api::{
-    CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, ClientAccess, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal,
-    SignerApiResponse, TOKEN_AUDIENCE, TRUST_PATH,
+    CA_REVISION_QUERY, CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, ClientAccess, EXISTING_CA_QUERY, SIGN_PATH,
+    SignerApiRefusal, SignerApiResponse, TOKEN_AUDIENCE, TRUST_PATH,
 };
 pub use sources::cert_manager::CertManagerClient;
 pub use sources::local_ca::LocalCa;
 pub use sources::mounted::MountedFolder;
 pub(crate) use sources::signer::MAX_ANCHORS_AGE;
-pub use sources::signer::{FETCH_RETRY_TIMEOUT, SIGNER_CA, SignerClient, TOKEN_FILE, TOKEN_FOLDER};
+pub use sources::signer::{CaRevisions, FETCH_RETRY_TIMEOUT, SIGNER_CA, SignerClient, TOKEN_FILE, TOKEN_FOLDER};
 pub use sources::small_file::{ContentHash, ReadFile, SmallFileError};
 pub(crate) use sources::small_file::{MAX_READS, read_together};
 pub use sources::{BundleSource, SourceError};

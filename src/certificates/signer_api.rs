@@ -13,6 +13,9 @@ pub const SIGN_PATH: &str = "/v1/sign";
 /// A node adds this to the query if its cluster has run. The signer then refuses to give that cluster a new CA.
 pub const EXISTING_CA_QUERY: &str = "ca=existing";
 
+/// A node adds this with the last [`SignerApiResponse::ca_revision`] that it has got.
+pub const CA_REVISION_QUERY: &str = "ca-revision=";
+
 /// The path that returns only the trust anchors.
 pub const TRUST_PATH: &str = "/v1/trust";
 
@@ -37,6 +40,9 @@ pub struct SignerApiResponse {
     /// PEM: the CAs above the trust anchors. A node only watches their dates, and must not trust them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client_roots: String,
+    /// By this text, the signer later recognizes a CA from an old backup.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ca_revision: String,
     /// Only for the sidecar of an application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<ClientAccess>,
@@ -52,6 +58,9 @@ pub struct ClientAccess {
     pub common_name: String,
     /// The subject of the CA that issues it.
     pub issuer: String,
+    /// PEM: that CA, because its successor may have the same subject. Empty from a signer before 0.5.0.
+    #[serde(default)]
+    pub issuer_certificate: String,
     pub bootstrap_servers: Vec<String>,
     /// PEM: the CAs above the trust anchors; empty if these are roots.
     pub roots: String,

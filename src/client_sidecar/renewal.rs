@@ -7,7 +7,7 @@ use crate::certificates;
 use crate::certificates::{
     AnchorFingerprints, CertificateBundle, ClientAccess, MAX_ANCHORS_AGE, NodeJitter, RenewalSchedule,
 };
-use crate::pki::{RenewPoint, Validity};
+use crate::pki::{RenewPoint, Validity, parse_pem, verify_chain};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientSchedule {
@@ -50,8 +50,10 @@ impl ClientSchedule {
 /// Whether the signer would issue the leaf with the same name and CA again. `bundle` has its present trust anchors.
 pub(crate) fn is_current(bundle: &CertificateBundle, access: &ClientAccess, now: SystemTime) -> bool {
     let leaf = bundle.leaf();
+    let issuer = parse_pem(access.issuer_certificate.as_bytes()).unwrap_or_default();
     leaf.subject() == format!("CN={}", access.common_name)
         && leaf.issuer() == access.issuer
+        && (issuer.is_empty() || verify_chain(leaf, &[], &issuer, bundle.valid_time(now), None).is_ok())
         && !leaf_anchors(bundle, now).is_empty()
 }
 
@@ -94,5 +96,24 @@ mod tests {
         assert!(!check("shop.web", "CN=new", ca.certificate.clone()));
         // Another CA with the same name.
         assert!(!check("shop.web", "CN=old", root("old").certificate));
+    }
+
+    #[test]
+    fn leaf_is_replaced_if_a_ca_of_the_same_name_signs() {
+        let [old, next] = [root("ca"), root("ca")];
+        let leaf = old.sign(leaf_params("shop.web", &[]));
+        let anchors = [old.certificate, next.certificate];
+        let bundle = CertificateBundle::new(leaf.private_key(), leaf.certificate, Vec::new(), anchors.clone());
+
+        let are_current = anchors.map(|signing| {
+            let access = ClientAccess {
+                common_name: "shop.web".to_owned(),
+                issuer: "CN=ca".to_owned(),
+                issuer_certificate: crate::pki::certificate_pem(&signing),
+                ..Default::default()
+            };
+            is_current(&bundle, &access, now())
+        });
+        assert_eq!(are_current, [true, false]);
     }
 }

@@ -95,6 +95,13 @@ impl ClientPolicy {
         self.lifetime_of_name(name).is_some()
     }
 
+    /// The common names that do not depend on which service accounts exist.
+    pub(crate) fn fixed_names(&self) -> impl Iterator<Item = String> {
+        self.allowed.iter().filter_map(|((namespace, account), entry)| {
+            entry.common_name.clone().or_else(|| (account != ANY_ACCOUNT).then(|| default_name(namespace, account)))
+        })
+    }
+
     /// The namespaces that have an entry.
     pub fn namespaces(&self) -> BTreeSet<&str> {
         self.allowed.keys().map(|(namespace, _)| namespace.as_str()).collect()

@@ -84,6 +84,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
         // The nodes with data know whether there was a CA, so one with an empty disk must not be the first to get one.
         None => wanted.formation == ClusterFormation::Formed && !wanted.metadata_log_dir.join(META_PROPERTIES).exists(),
     };
+    inputs.ca_revisions = origin.as_ref().map(|origin| origin.ca_revisions(&inputs)).unwrap_or_default();
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin)?;
     let result = recovery.prepare(&mut inputs).and_then(|()| plan_and_apply(args, &inputs, &settings, &recovery));
     let mut lines = result.map_err(|error| {

@@ -58,6 +58,7 @@ pub fn certificate_source(
         ConfiguredSource::Signer(address) => {
             let mut signer = SignerClient::in_pod(address, name, &stores);
             signer.needs_existing_ca = inputs.needs_existing_ca;
+            signer.ca_revisions.clone_from(&inputs.ca_revisions);
             Box::new(signer)
         }
         ConfiguredSource::PodCertificate(_) => Box::new(MountedFolder::pod_certificate(mounted)),

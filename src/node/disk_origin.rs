@@ -2,12 +2,14 @@
 //!
 //! This file does I/O.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::DiskStep;
-use crate::base::{Finding, HasReason, disk, error_chain};
+use crate::base::{Finding, HasReason, disk, error_chain, lock};
+use crate::certificates::CaRevisions;
 use crate::cluster::{ConfiguredSource, QuorumVoters, read_no_follow};
 use crate::kafka::ClusterId;
 use crate::node::inputs::NodeInputs;
@@ -21,6 +23,9 @@ pub struct DiskOrigin {
     pub namespace: String,
     cluster: String,
     has_signer_ca: bool,
+    /// By the name of the certificate. With these, the signer recognizes a CA from an older backup than the disk's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    ca_revisions: BTreeMap<String, String>,
 }
 
 /// In the metadata log directory. Kafka ignores files there.
@@ -50,15 +55,30 @@ impl DiskOrigin {
         Some(Finding::warning(error.reason(), error_chain(&error)))
     }
 
+    /// Empty for a copy in another namespace, which has a CA of its own.
+    pub(crate) fn ca_revisions(&self, inputs: &NodeInputs) -> CaRevisions {
+        if self.shows_signer_ca(inputs) {
+            CaRevisions::new(self.ca_revisions.clone().into())
+        } else {
+            CaRevisions::default()
+        }
+    }
+
     /// Whether this node has had a certificate of the signer's CA for its present names.
     pub fn shows_signer_ca(&self, inputs: &NodeInputs) -> bool {
-        self.has_signer_ca && Self::present(inputs).as_ref() == Some(self)
+        self.has_signer_ca && Self::present(inputs).is_some_and(|present| self.is_at(&present))
     }
 
     /// Whether the metadata log leads to the controllers of another namespace. A dynamic quorum has the addresses of its
     /// voters there, and only a leader can change them.
     pub fn has_foreign_voters(&self, inputs: &NodeInputs) -> bool {
         has_other_voters_in(&self.namespace, inputs)
+    }
+
+    fn is_at(&self, present: &Self) -> bool {
+        self.namespace == present.namespace
+            && self.cluster == present.cluster
+            && self.has_signer_ca == present.has_signer_ca
     }
 
     /// `None` outside Kubernetes.
@@ -70,6 +90,7 @@ impl DiskOrigin {
             namespace: inputs.node.namespace.clone()?,
             cluster: inputs.cluster.name.clone(),
             has_signer_ca: certificates.iter().any(|one| matches!(one.source, ConfiguredSource::Signer(_))),
+            ca_revisions: lock(&inputs.ca_revisions).clone(),
         })
     }
 }

@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::base::yaml::YamlNode;
 use crate::base::{Finding, HasReason, Reason, Severity, decode_text};
+use crate::certificates::CaRevisions;
 use crate::cluster::{
     CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyLine, RenderContext, SECRETS_FILE,
     ServerProperties, StoreType, UnseenInputs,
@@ -70,6 +71,8 @@ pub struct NodeInputs {
     pub image_release: Option<KafkaVersion>,
     /// Whether the cluster has run with its CA, so that the signer must not give it another one.
     pub needs_existing_ca: bool,
+    /// `init` begins with those on the disk.
+    pub ca_revisions: CaRevisions,
 }
 
 /// Reads all inputs and renders the properties. It changes nothing.
@@ -118,6 +121,7 @@ pub(crate) fn with_written_properties(
         ineffective_variables: None,
         image_release: None,
         needs_existing_ca: true,
+        ca_revisions: CaRevisions::default(),
         login: login(&cluster)?,
         cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         facts,
@@ -172,6 +176,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
         ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
         image_release: args.image_release,
         needs_existing_ca: false,
+        ca_revisions: CaRevisions::default(),
         facts: pod.facts,
         cluster_id: cluster.required_id().map_err(CommandError::invalid_input)?.clone(),
         cluster,

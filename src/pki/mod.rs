@@ -44,6 +44,7 @@ pub use hostname::Host;
 pub use java_rules::{check_java_rules, java_parse_defect};
 pub use jks::JksStore;
 pub use key_kind::{KeyAlgorithm, KeyKind};
+pub(crate) use path::is_anchored;
 pub use path::{ChainVerifyError, MAX_INTERMEDIATES, verify_chain};
 pub use peer_verifier::is_unknown_ca;
 pub(crate) use pem::pem_blocks;

@@ -122,6 +122,11 @@ pub fn verify_chain(
     }
 }
 
+/// Whether the leaves of `ca` lead to one of `anchors`, at any time. `chain` has CAs above it.
+pub(crate) fn is_anchored(ca: &Certificate, chain: &[Certificate], anchors: &[Certificate]) -> bool {
+    anchors.iter().any(|anchor| anchor.is_same_ca(ca)) || signed_path(ca, chain, anchors).is_ok()
+}
+
 /// Follows the signatures from the leaf to the first trust anchor. Each intermediate is used at most once and no choice
 /// is revised, so the work for a chain from a peer is limited.
 pub(crate) fn signed_path<'a>(

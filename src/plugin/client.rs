@@ -16,12 +16,11 @@ use crate::base::{HasReason, Reason, ReportedError, yaml};
 use crate::cluster::{Listener, parse_lifetime};
 use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::CLUSTER_ANNOTATION;
-use crate::on_call::date;
 use crate::pki::{Certificate, KeyAlgorithm, PrivateKey, StorePassword, generate_key, random_hex};
 use crate::plugin::client_signing::{SignedCertificate, WantedCertificate, signing_failure};
 use crate::plugin::decisions::client_access::{
     CertManagerClient, access_note, bootstrap_servers, cert_manager_issuer, certificate_listener, connection_lines,
-    librdkafka_config,
+    librdkafka_config, lifetime_below_ca, validity_note,
 };
 use crate::plugin::kubectl_arguments;
 use crate::program::{CommandError, Exit, print_note};
@@ -112,25 +111,39 @@ async fn manifests(
     let access = access_note(&settings, listener, &args.name);
     let object_name = &format!("{cluster}-client-{}", args.name);
     if let Some(issuer) = cert_manager_issuer(&settings, listener).filter(|_| args.ca_secret.is_none()) {
-        let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime: args.lifetime, issuer };
+        let (lifetime, limit) =
+            lifetime_below_ca(args.lifetime, anchor_end(session, listener).await, session.now().await);
+        let client = CertManagerClient { name: &args.name, namespace, object_name, lifetime, issuer };
         let manifests = yaml::render_documents(&client.objects(listener, &servers));
-        return Ok((manifests.into(), format!("cert-manager issues and renews the certificate. {access}")));
+        return Ok((manifests.into(), format!("cert-manager issues and renews the certificate. {access}{limit}")));
     }
     if std::io::stdout().is_terminal() {
         return Err(terminal_refusal(&session.flags));
     }
-    let (manifest, not_after) = issue_secret(session, args, object_name, listener, &servers).await?;
-    Ok((manifest, format!("The certificate expires at {}. {access}", date(not_after))))
+    let (manifest, validity) = issue_secret(session, args, object_name, listener, &servers).await?;
+    Ok((manifest, format!("{validity} {access}")))
 }
 
-/// Returns the manifest of a Secret with a new certificate, and the time at which that expires.
+/// When the trust anchor of the listener's certificate expires, if an agent reports it.
+async fn anchor_end(session: &ClusterSession, listener: &Listener) -> Option<SystemTime> {
+    let statuses = session.fetch_statuses(&session.pods).await;
+    let certificates = statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).flat_map(|one| &one.certificates);
+    let ends =
+        certificates.filter(|one| Some(one.name.as_str()) == listener.certificate.as_deref()).filter_map(|one| {
+            let anchor = one.installed.as_ref()?.anchor?;
+            Some(one.trust.anchors.iter().find(|known| known.fingerprint == anchor)?.not_after)
+        });
+    ends.min()
+}
+
+/// Returns the manifest of a Secret with a new certificate, and a note on how long it works.
 async fn issue_secret(
     session: &ClusterSession,
     args: &KubectlClientArgs,
     object_name: &str,
     listener: &Listener,
     servers: &[String],
-) -> Result<(Zeroizing<String>, SystemTime), CommandError> {
+) -> Result<(Zeroizing<String>, String), CommandError> {
     let (cluster, namespace) = (&session.cluster, session.api.namespace());
     let key = generate_key(KeyAlgorithm::default()).map_err(signing_failure)?;
     let wanted = WantedCertificate { key: &key, name: &args.name, lifetime: args.lifetime };
@@ -138,9 +151,10 @@ async fn issue_secret(
         Some(secret) => wanted.sign_with_secret(session, secret).await?,
         None => wanted.request_from_signer(session).await?,
     };
-    let stores = pkcs12_files(&key, &signed)?;
-    let with_roots = openssl_trust(&signed)?;
-    let (key, trust) = (key.to_pem(), signed.trust_pem);
+    let trusted = trusted_cas(&signed)?;
+    let stores = pkcs12_files(&key, &signed.chain, &trusted)?;
+    let key = key.to_pem();
+    let trust: String = trusted.iter().map(pki::certificate_pem).collect();
     let chain: String = signed.chain.iter().map(pki::certificate_pem).collect();
     let mut client = Zeroizing::new(connection_lines(listener, servers));
     // With the certificates inline (KIP-651), the file does not depend on where it is mounted.
@@ -163,7 +177,7 @@ async fn issue_secret(
     let texts = [
         ("tls.crt", &chain),
         ("tls.key", &key),
-        ("ca.crt", &with_roots),
+        ("ca.crt", &trust),
         ("client.properties", &client),
         ("librdkafka.conf", &librdkafka),
     ];
@@ -172,22 +186,26 @@ async fn issue_secret(
         let value = Zeroizing::new(BASE64_STANDARD.encode(content));
         manifest.extend(["  ", file, ": ", value.as_str(), "\n"]);
     }
-    Ok((manifest, signed.chain.iter().map(Certificate::not_after).min().unwrap_or(SystemTime::UNIX_EPOCH)))
+    Ok((manifest, validity_note(&signed.chain, &trusted)))
 }
 
-/// The trust anchors with the CAs above them, as PEM. Java needs only the anchors.
-fn openssl_trust(signed: &SignedCertificate) -> Result<String, ReportedError> {
+/// The trust anchors with the CAs above them. By the root, a client still trusts the nodes when these have a new issuer.
+fn trusted_cas(signed: &SignedCertificate) -> Result<Vec<Certificate>, ReportedError> {
     let anchors = pki::parse_pem(signed.trust_pem.as_bytes())?;
     let roots = pki::parse_optional_pem(signed.roots_pem.as_bytes())?;
-    Ok(pki::with_roots(&anchors, &roots).iter().map(pki::certificate_pem).collect())
+    Ok(pki::with_roots(&anchors, &roots))
 }
 
 /// Keystore, truststore and their random password.
-fn pkcs12_files(key: &PrivateKey, signed: &SignedCertificate) -> Result<[SecretFile; 3], ReportedError> {
+fn pkcs12_files(
+    key: &PrivateKey,
+    chain: &[Certificate],
+    trusted: &[Certificate],
+) -> Result<[SecretFile; 3], ReportedError> {
     let random = random_hex().map_err(|error| ReportedError::new(error.reason(), error.to_string()))?;
     let password = StorePassword::new(Zeroizing::new(random))?;
-    let keystore = pki::keystore_pkcs12(key, &signed.chain, &password)?;
-    let truststore = pki::truststore_pkcs12(&pki::parse_pem(signed.trust_pem.as_bytes())?, &password)?;
+    let keystore = pki::keystore_pkcs12(key, chain, &password)?;
+    let truststore = pki::truststore_pkcs12(trusted, &password)?;
     let files =
         [("keystore.p12", keystore), ("truststore.p12", truststore), ("store.password", password.expose().into())];
     Ok(files.map(|(name, content)| (name, Zeroizing::new(content))))

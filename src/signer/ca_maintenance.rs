@@ -80,14 +80,15 @@ async fn watch(ca_store: &CaStore, version: &mut String, end: Instant) -> ApiRes
     while let Some(event) = timeout_at(end, events.next::<SecretKeys>()).await.unwrap_or(Ok(None))? {
         *version = match event {
             WatchEvent::Added(secret) | WatchEvent::Modified(secret) => {
-                if let Some(owner) = secret.ca_owner() {
+                for owner in ca_store.users_of(&secret.metadata.name, secret.ca_owner()) {
                     ca_store.maintain(&owner).await;
                 }
                 secret.metadata.resource_version
             }
             // The loss is reported at once, before a pod needs the CA.
             WatchEvent::Deleted(secret) => {
-                if let Some(owner) = CaOwner::from_secret_name(&secret.metadata.name) {
+                let name = &secret.metadata.name;
+                for owner in ca_store.users_of(name, CaOwner::from_secret_name(name)) {
                     ca_store.maintain(&owner).await;
                 }
                 secret.metadata.resource_version

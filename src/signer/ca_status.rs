@@ -11,7 +11,7 @@ use crate::clients::{PresentedCertificate, SerialNumber};
 use crate::pki;
 use crate::program::whole_time;
 use crate::signer::former_ca::FormerCa;
-use crate::state::{CaOwner, CaReplacementSchedule, IssuingCa};
+use crate::state::{CaOwner, CaReplacementSchedule, CaSuccessor, IssuingCa};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -26,6 +26,10 @@ pub fn ca_deadline(
     schedule: &CaReplacementSchedule,
     now: SystemTime,
 ) -> Option<HealthCondition> {
+    if let Some(message) = &issuer.input_refusal {
+        let signing = issuer.ca.certificate();
+        return Some(HealthCondition::new(Reason::CaInputRefused, message, signing.not_before(), signing.not_after()));
+    }
     if let Some(state) = issuer.replacement_state
         && let Some(since) = state.next.and_then(|next| next.trusted_since)
     {
@@ -34,6 +38,9 @@ pub fn ca_deadline(
             return None;
         }
         let signs_at = schedule.next_signs_at(&state, since);
+        if matches!(state.successor, CaSuccessor::Imported { clients_until } if clients_until <= Some(signs_at)) {
+            return None;
+        }
         let message = format!(
             "the signer has begun to replace the CA, and the next one signs from {}; clients with a copied truststore \
              need both CAs by then: docs/runbooks.md#kraftletcarotationscheduled",
@@ -52,7 +59,7 @@ pub fn ca_deadline(
 /// The limit for all leaves of this CA and of earlier ones. `max_lifetime` is that of new leaves; the Secret has the
 /// end of those from a time with other flags. One day is added for the differences between clocks.
 pub fn leaves_end_within_days(issuer: &IssuingCa, max_lifetime: Duration, now: SystemTime) -> Option<u32> {
-    let state = issuer.replacement_state?;
+    let state = issuer.replacement_state.filter(|state| state.successor == CaSuccessor::Created)?;
     let mark = Some(SerialNumber::of_pod(LIMITED_CA));
     if issuer.anchors.iter().any(|ca| PresentedCertificate::of(ca).serial.pod() != mark) {
         return None;

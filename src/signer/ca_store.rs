@@ -19,6 +19,8 @@ use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePat
 use crate::pki::{CertificateAuthority, Host, KeyAlgorithm, MAX_LIFETIME, generate_key, random_serial};
 use crate::program::{InvolvedObject, NewEvent, ServingCertificate, whole_time};
 use crate::signer::allowed_name::AllowedName;
+use crate::signer::ca_copies::CaCopies;
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::ca_tenant::{CaRequester, CaTenant};
 use crate::signer::former_ca::FormerCa;
 use crate::signer::former_ca_store::FormerCaStore;
@@ -29,10 +31,10 @@ use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::signer::trust_publisher::TrustPublisher;
-use crate::signer::{ca_recovery, ca_status, former_ca};
+use crate::signer::{ca_input, ca_recovery, ca_status, former_ca};
 use crate::state;
 use crate::state::{
-    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LEAVES_UNTIL, PublishedCaStatus,
+    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LeafHolder, PublishedCaStatus,
     RESTORE,
 };
 
@@ -60,6 +62,7 @@ pub struct CaStore {
     full_namespaces: Mutex<BTreeMap<String, Instant>>,
     publisher: TrustPublisher,
     former_cas: FormerCaStore,
+    copies: CaCopies,
     lost: Mutex<LostCas>,
     deadlines: Mutex<CaDeadlines>,
     /// PEM: the trust anchors of the signer's own CA, as they were read last.
@@ -101,6 +104,7 @@ impl CaStore {
         Self {
             publisher: TrustPublisher::new(api.clone(), signer_name, namespace),
             former_cas: FormerCaStore::new(api.with_namespace(namespace)),
+            copies: CaCopies::new(api.with_namespace(namespace)),
             api,
             signer_name: signer_name.to_owned(),
             namespace: namespace.to_owned(),
@@ -162,18 +166,24 @@ impl CaStore {
     /// The CA that signs a leaf with the lifetime `life`. Only the leader may call this for a cluster: before the CA
     /// is returned, its trust anchors are published and the end of the leaf is recorded.
     pub async fn issuing_ca(&self, owner: &CaOwner, life: Duration) -> Result<Arc<IssuingCa>, SignerRefusal> {
+        self.issuing_ca_for(owner, LeafHolder::Node, life).await
+    }
+
+    pub(crate) async fn issuing_ca_for(
+        &self,
+        owner: &CaOwner,
+        holder: LeafHolder,
+        life: Duration,
+    ) -> Result<Arc<IssuingCa>, SignerRefusal> {
         // Every replica needs a certificate for its own port, but only the leader may change and publish CAs.
         let is_of_cluster = *owner != CaOwner::Signer;
         let now = SystemTime::now();
-        let unrecorded_end = |issuer: &IssuingCa| {
-            let state = issuer.replacement_state.filter(|_| is_of_cluster)?;
-            let end = now.checked_add(life).unwrap_or(now).min(issuer.ca.certificate().not_after());
-            state::extended_leaves_until(&state, end, now)
-        };
+        let unrecorded_ends =
+            |issuer: &IssuingCa| if is_of_cluster { issuer.unrecorded_ends(holder, life, now) } else { Vec::new() };
         let cached = || {
             let known = lock(&self.cache);
             let (ca, _) = known.get(owner).filter(|(_, read_at)| read_at.elapsed() < CACHE_TTL)?;
-            unrecorded_end(ca).is_none().then(|| Arc::clone(ca))
+            unrecorded_ends(ca).is_empty().then(|| Arc::clone(ca))
         };
         if let Some(found) = cached() {
             return Ok(found);
@@ -183,11 +193,22 @@ impl CaStore {
             return Ok(found);
         }
         let found = self.read_or_create(owner).await?;
-        let (secret, mut issuer) = if is_of_cluster { self.apply_due_steps(owner, found).await? } else { found };
-        if let Some(until) = unrecorded_end(&issuer) {
-            (_, issuer) = self.replace(&state::with_time(secret, LEAVES_UNTIL, until)).await?;
+        let (mut secret, mut issuer) = if is_of_cluster { self.apply_due_steps(owner, found).await? } else { found };
+        for (annotation, until) in unrecorded_ends(&issuer) {
+            (secret, issuer) = self.replace(&state::with_time(secret, annotation, until)).await?;
         }
-        Ok(self.insert_cached(owner, issuer))
+        Ok(self.insert_cached(owner, &secret, issuer))
+    }
+
+    /// Refuses if the stored CA is older than one that the cluster has had.
+    pub(crate) async fn check_revision(&self, owner: &CaOwner, known: &CaRevision) -> Result<(), SignerRefusal> {
+        let issuer = self.issuing_ca(owner, Duration::ZERO).await?;
+        known.check(&issuer, &self.namespace, &self.copies.secret_name(owner))
+    }
+
+    /// The CAs to maintain after a change of this Secret. `named` is the owner by its name.
+    pub(crate) fn users_of(&self, secret: &str, named: Option<CaOwner>) -> BTreeSet<CaOwner> {
+        self.copies.users_of(secret).into_iter().chain(named).collect()
     }
 
     /// To be called before [`Self::issuing_ca`] for a pod. Afterwards the CA is not that of a former tenant.
@@ -263,9 +284,9 @@ impl CaStore {
             let found = self.restore_on_order(owner, found).await?;
             let found = self.move_embedded_ca(owner, found).await?;
             if !self.awaits_tenant(owner, &found.1).await? {
-                let (_, issuer) = self.apply_due_steps(owner, found).await?;
+                let (secret, issuer) = self.apply_due_steps(owner, found).await?;
                 self.record_deadline(owner, Some(&issuer));
-                self.insert_cached(owner, issuer);
+                self.insert_cached(owner, &secret, issuer);
             }
             Ok::<_, SignerRefusal>(())
         };
@@ -299,6 +320,7 @@ impl CaStore {
 
     /// For a replica that is no longer the leader: it would not notice that a CA has been restored or replaced.
     pub fn clear_reports(&self) {
+        self.copies.clear();
         lock(&self.deadlines).clear();
         *lock(&self.lost) = LostCas::default();
     }
@@ -428,8 +450,37 @@ impl CaStore {
         Ok(found)
     }
 
+    /// The CA that signs, by the Secret with the owner's name. A user's Secret is imported first.
+    async fn accept(&self, owner: &CaOwner, named: CaSecret) -> Result<StoredCa, SignerRefusal> {
+        if *owner == CaOwner::Signer {
+            return self.parse_unless_superseded(owner, named).await;
+        }
+
+        state::check_format(&named).map_err(SignerRefusal::unusable_ca)?;
+        let published = self.publisher.observe(owner).await?;
+        let (secret, input) = self.copies.resolve(owner, named, published.as_ref()).await?;
+        let (secret, issuer) = self.parse_unless_superseded(owner, secret).await?;
+
+        if let Some(latest) = published.and_then(|published| published.revision) {
+            let checked = latest.check(&issuer, &self.namespace, &secret.metadata.name);
+            checked.inspect_err(|refusal| self.report_lost(owner, refusal))?;
+        }
+
+        let has_allowed_names = self.allowed_names.iter().any(|name| name.for_owner(owner).is_some());
+        let followed = ca_input::follow(owner, &secret, input, has_allowed_names, SystemTime::now());
+        if followed.data == secret.data && followed.metadata.annotations == secret.metadata.annotations {
+            return Ok((secret, issuer));
+        }
+
+        let (secret, issuer) = self.replace(&followed).await?;
+        if let Some(message) = &issuer.input_refusal {
+            self.warn(owner, Reason::CaInputRefused, message);
+        }
+        Ok((secret, issuer))
+    }
+
     /// Parses a Secret. Before its first conversion, checks that no earlier installation has the CA that is in use.
-    async fn accept(&self, owner: &CaOwner, secret: CaSecret) -> Result<StoredCa, SignerRefusal> {
+    async fn parse_unless_superseded(&self, owner: &CaOwner, secret: CaSecret) -> Result<StoredCa, SignerRefusal> {
         let (secret, issuer) = parse(Ok(secret))?;
         if self.former_namespace.is_some()
             && state::has_outdated_format(&secret)
@@ -452,7 +503,10 @@ impl CaStore {
             (Some(secret), _) if !ca_recovery::is_order(&secret) => return self.accept(owner, secret).await.map(Some),
             (Some(order), _) => self.replace_on_order(owner, order, published.as_ref()).await,
             (None, Some(published)) => self.migrate_published(owner, published).await,
-            (None, None) => return Ok(None),
+            (None, None) => {
+                self.copies.forget(owner);
+                return Ok(None);
+            }
         };
         recovered.map(Some).inspect_err(|refusal| self.report_lost(owner, refusal))
     }
@@ -480,7 +534,9 @@ impl CaStore {
         published: Option<&PublishedTrust>,
     ) -> Result<StoredCa, SignerRefusal> {
         ca_recovery::check_order(&order, published)?;
-        let secret = state::with_first_ca(order, &self.new_ca(owner)?);
+        let published = published.and_then(|published| Some(published.revision.as_ref()?.number));
+        let latest = state::revision_at(SystemTime::now()).max(published.unwrap_or_default());
+        let secret = state::with_revision_after(state::with_first_ca(order, &self.new_ca(owner)?), latest);
         let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
         let message = "a new CA has been created as ordered; clients need it, and a new certificate";
         self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await
@@ -577,13 +633,12 @@ impl CaStore {
 
     /// Publishes the trust anchors of a CA, and the policy of its cluster, unless the cached ones are the same.
     async fn publish(&self, owner: &CaOwner, issuer: &IssuingCa) -> Result<(), SignerRefusal> {
-        let publication = |ca: &IssuingCa| (ca.anchors_pem(), ca.roots_pem(), self.policy(owner, ca));
+        let publication = |ca: &IssuingCa| (CaRevision::of(ca), ca.roots_pem(), self.policy(owner, ca));
         let current = publication(issuer);
         if lock(&self.cache).get(owner).is_some_and(|(ca, _)| publication(ca) == current) {
             return Ok(());
         }
-        let (anchors, roots, policy) = current;
-        self.publisher.publish(owner, &anchors, &roots, &policy, &self.status(owner, issuer).await).await
+        self.publisher.publish(owner, issuer, &self.policy(owner, issuer), &self.status(owner, issuer).await).await
     }
 
     async fn status(&self, owner: &CaOwner, issuer: &IssuingCa) -> PublishedCaStatus {
@@ -600,7 +655,10 @@ impl CaStore {
         }
     }
 
-    fn insert_cached(&self, owner: &CaOwner, issuer: IssuingCa) -> Arc<IssuingCa> {
+    fn insert_cached(&self, owner: &CaOwner, secret: &CaSecret, issuer: IssuingCa) -> Arc<IssuingCa> {
+        if issuer.replacement_state.is_some() {
+            self.copies.remember(owner, secret);
+        }
         if *owner == CaOwner::Signer {
             *lock(&self.serving_anchors) = Some(issuer.anchors_pem());
         }
@@ -687,11 +745,12 @@ impl CaStore {
         if found.1.origin() == CaOrigin::Brought || !found.0.metadata.annotations.contains_key(RESTORE) {
             return Ok(found);
         }
-        let (mut secret, _) = self.move_embedded_ca(owner, found).await?;
+        let (mut secret, issuer) = self.move_embedded_ca(owner, found).await?;
         let name = secret.metadata.annotations.remove(RESTORE).unwrap_or_default();
         let former = self.former_cas.list(owner).await?;
         if let Some(ordered) = former.iter().find(|ca| ca.name() == name) {
-            return self.exchange(owner, &secret, ordered, &ordered.ordered_into(&secret)).await;
+            let changed = state::with_revision_after(ordered.ordered_into(&secret), issuer.revision);
+            return self.exchange(owner, &secret, ordered, &changed).await;
         }
         let message = format!("{RESTORE} is ignored, because Secret {name:.64} has no earlier CA of {owner}");
         self.warn(owner, Reason::CaOrderMismatch, &message);

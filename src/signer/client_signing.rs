@@ -20,7 +20,7 @@ use crate::signer::client_certificates::ClientRequest;
 use crate::signer::lease_client::Leadership;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::signing_service::{SigningService, invalid_csr};
-use crate::state::CaOwner;
+use crate::state::{CaOwner, LeafHolder};
 
 const REQUESTS: ApiResource = ApiResource::CERTIFICATE_SIGNING_REQUESTS;
 
@@ -105,7 +105,7 @@ async fn issue(
     let (key, name) = request.key_and_name().map_err(invalid_csr)?;
     service.check_leader()?;
     service.ca_store.check_exists(ca).await?;
-    let issuer = service.ca_store.issuing_ca(ca, lifetime).await?;
+    let issuer = service.ca_store.issuing_ca_for(ca, LeafHolder::ClientWithFiles, lifetime).await?;
     service.ca_store.policy(ca, &issuer).check_subject(&name)?;
     let public_key_info = key.public_key_info();
     let wanted =

@@ -15,8 +15,8 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::state;
 use crate::state::{
-    ALLOWED_NAMES, CA_ANNOTATION, CaOwner, CaSecret, FORMAT, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE,
-    ROTATE, TENANT,
+    ALLOWED_NAMES, CA_ANNOTATION, CaOwner, CaSecret, FORMAT, INPUT, INPUT_REFUSED, LEAVES_UNTIL, NEXT_TRUSTED_SINCE,
+    OLD_UNTIL, RESTORE, REVISION, ROTATE, TENANT,
 };
 
 #[derive(Debug)]
@@ -31,8 +31,19 @@ const CLUSTER_LABEL: &str = "kraftlet.dev/former-cluster";
 const SET_ASIDE_AT: &str = "kraftlet.dev/set-aside-at";
 
 /// The annotations that leave and return with a CA.
-const ANNOTATIONS_OF_CA: [&str; 8] =
-    [ALLOWED_NAMES, CA_ANNOTATION, FORMAT, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE, TENANT];
+const ANNOTATIONS_OF_CA: [&str; 11] = [
+    ALLOWED_NAMES,
+    CA_ANNOTATION,
+    FORMAT,
+    LEAVES_UNTIL,
+    NEXT_TRUSTED_SINCE,
+    OLD_UNTIL,
+    REVISION,
+    ROTATE,
+    TENANT,
+    INPUT,
+    INPUT_REFUSED,
+];
 
 /// For one name of a cluster. They have a few KiB each, and all are read when the tenant changes.
 const MAX_FORMER_CAS: usize = 64;

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use crate::base::{ErrorClass, HasReason, Reason};
 use crate::certificates::{ClientAccess, SignerApiResponse};
 use crate::kubernetes::ApiResource;
-use crate::pki::{KeyAlgorithm, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
+use crate::pki::{KeyAlgorithm, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, certificate_pem, random_serial};
 use crate::program::whole_time;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::injected_client;
@@ -16,7 +16,7 @@ use crate::signer::injected_client::{PermittedClient, SettingsWitnesses};
 use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::signing_service::{SigningService, invalid_csr};
-use crate::state::IssuingCa;
+use crate::state::{IssuingCa, LeafHolder};
 use crate::workloads::Pod;
 
 /// Issues a certificate for the key in `csr` to the pod that the token identifies. Without `csr`, the response has
@@ -44,7 +44,7 @@ async fn respond_to_pod(
     let lifetime = client.lifetime.min(service.ca_store.max_client_lifetime);
     let serving_anchors = service.ca_store.serving_anchors().await?;
     let needed_for = if key.is_some() { lifetime } else { Duration::ZERO };
-    let issuer = service.ca_store.issuing_ca(&client.ca, needed_for).await?;
+    let issuer = service.ca_store.issuing_ca_for(&client.ca, LeafHolder::Application, needed_for).await?;
     service.ca_store.policy(&client.ca, &issuer).check_subject(&client.common_name)?;
     let certificate_chain = match key {
         Some(key) => issue(service, claim, &client, &issuer, &key, lifetime)?,
@@ -54,6 +54,7 @@ async fn respond_to_pod(
         cluster: client.ca.to_string(),
         common_name: client.common_name,
         issuer: issuer.ca.certificate().subject().to_owned(),
+        issuer_certificate: certificate_pem(issuer.ca.certificate()),
         bootstrap_servers: client.bootstrap_servers,
         roots: issuer.roots_pem(),
     };
@@ -63,6 +64,7 @@ async fn respond_to_pod(
         trust_anchors,
         serving_anchors,
         client_roots: String::new(),
+        ca_revision: String::new(),
         client: Some(access),
     })
 }

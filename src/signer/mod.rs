@@ -17,6 +17,7 @@ mod configured_certificate;
 mod allowed_name;
 mod policy;
 mod trust_first;
+mod ca_revision;
 mod trust;
 mod former_ca;
 mod ca_status;
@@ -31,6 +32,8 @@ mod pod_certificate_request;
 mod metrics;
 mod trust_publisher;
 mod former_ca_store;
+mod ca_input;
+mod ca_copies;
 mod ca_store;
 mod lease_client;
 mod signing_service;
@@ -41,6 +44,7 @@ mod client_certificates;
 mod ca_maintenance;
 mod client_signing;
 
+pub use ca_revision::CaRevision;
 pub use ca_status::{LIMITED_CA, ca_deadline, leaves_end_within_days};
 pub use ca_store::CaStore;
 pub use ca_tenant::CaRequester;
@@ -86,7 +90,7 @@ use crate::{program, signer};
     after_help = "The CA of a cluster is stored in the Secret <namespace>.<cluster>, in the namespace --ca-namespace. \
 The signer creates it when it is first needed, and replaces a lost one only on order (docs/how-to/back-up-and-restore.md). \
 To use your own CA, create the Secret yourself, with the label \
-kraftlet.dev/component: signer-ca and the keys tls.crt, tls.key and, for an intermediate CA, ca.crt (trust anchors)."
+kraftlet.dev/component: signer-ca and the keys tls.crt and tls.key (docs/how-to/own-ca.md)."
 )]
 pub struct SignerArgs {
     /// The port to listen on, with TLS

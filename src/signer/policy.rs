@@ -10,7 +10,7 @@ use crate::base::Reason;
 use crate::pki::Host;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
-use crate::state::{ALLOWED_NAMES, CaOrigin};
+use crate::state::{ALLOWED_NAMES, CaOrigin, split_allowed_names};
 use crate::workloads::Pod;
 
 /// What the signer issues to the pods of one cluster. Published for people, beside the cluster's trust anchors.
@@ -30,8 +30,7 @@ const MAX_NAMES: usize = 64;
 impl ClusterSigningPolicy {
     /// The policy for a cluster with a CA of this origin and this value of [`ALLOWED_NAMES`].
     pub fn new(max_leaf_lifetime: Duration, ca: CaOrigin, allowed: &str) -> Self {
-        let allowed = allowed.split([',', ' ', '\n', '\t']).filter(|entry| !entry.is_empty());
-        let allowed_names = allowed.map(str::to_owned).collect();
+        let allowed_names = split_allowed_names(allowed).map(str::to_owned).collect();
         Self { max_leaf_lifetime_seconds: max_leaf_lifetime.as_secs(), max_names: MAX_NAMES, ca, allowed_names }
     }
 

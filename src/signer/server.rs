@@ -13,10 +13,11 @@ use serde::Serialize;
 use crate::base::network::{HttpCaller, HttpResponse};
 use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::{
-    CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal, TRUST_PATH,
+    CA_REVISION_QUERY, CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal, TRUST_PATH,
 };
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::program::{response, text_response};
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::injected_client_signing;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
@@ -39,7 +40,8 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
-            let result = service.respond(token, from, certificate_name(query), csr, requester(query)).await;
+            let revision = query.split('&').find_map(|pair| CaRevision::parse(pair.strip_prefix(CA_REVISION_QUERY)?));
+            let result = service.respond(token, from, certificate_name(query), csr, requester(query), revision).await;
             result.map_or_else(|refusal| refused(&refusal), |signed| json(StatusCode::OK, &signed))
         }
         (&Method::POST, CLIENT_SIGN_PATH) | (&Method::GET, CLIENT_TRUST_PATH) => {

@@ -18,6 +18,7 @@ use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiError, ApiResource, SETTINGS_KEY};
 use crate::pki::{Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{InvolvedObject, NewEvent, whole_time};
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::ca_store::CaStore;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
@@ -29,7 +30,7 @@ use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
-use crate::state::{CaOwner, IssuingCa, STATE_CONFIG_MAP};
+use crate::state::{CaOwner, IssuingCa, RecordPlace, STATE_CONFIG_MAP};
 use crate::workloads::{KnownMetadata, Pod};
 use crate::{cluster, state};
 
@@ -105,6 +106,7 @@ impl SigningService {
         certificate: &str,
         csr: Option<&[u8]>,
         requester: CaRequester,
+        known_revision: Option<CaRevision>,
     ) -> Result<SignerApiResponse, SignerRefusal> {
         let claim = self.identify(token, from).await?;
         let respond = async {
@@ -112,6 +114,9 @@ impl SigningService {
             let csr = csr.map(KeyOnlyRequest::from_pem).transpose().map_err(invalid_csr)?;
             let wanted =
                 self.configured_certificate(&claim, pod, certificate, CertificateRequestOrigin::Pod, requester).await?;
+            if let Some(known) = &known_revision {
+                self.ca_store.check_revision(&wanted.ca, known).await?;
+            }
             // Before the leaf is issued: every certificate in the audit log is also returned to its pod.
             let serving_anchors = self.ca_store.serving_anchors().await?;
             let (certificate_chain, issuer) = match csr {
@@ -126,6 +131,7 @@ impl SigningService {
                 trust_anchors: issuer.anchors_pem(),
                 serving_anchors,
                 client_roots: issuer.roots_pem(),
+                ca_revision: CaRevision::of(&issuer).to_string(),
                 client: None,
             })
         };
@@ -287,7 +293,18 @@ impl SigningService {
         let cluster_id = cluster.cluster_id.clone();
         drop(cluster);
         self.admit_tenant(&wanted.ca, cluster_id, requester).await?;
+        if let Some(recorded) = self.recorded_revision(&wanted.ca).await? {
+            self.ca_store.check_revision(&wanted.ca, &recorded).await?;
+        }
         Ok(wanted)
+    }
+
+    /// It is read for each request, because a restore may bring it after the CA.
+    async fn recorded_revision(&self, ca: &CaOwner) -> Result<Option<CaRevision>, SignerRefusal> {
+        let CaOwner::Cluster { namespace, cluster } = ca else { return Ok(None) };
+        let api = self.ca_store.api.with_namespace(namespace);
+        let recorded = RecordPlace::of_ca_revision(&api, cluster).read().await.map_err(SignerRefusal::unusable_ca)?;
+        Ok(recorded.as_deref().and_then(CaRevision::parse))
     }
 
     /// `in_settings` is the id of the cluster, if its settings have one.
@@ -523,7 +540,8 @@ mod tests {
         let claims = json!({"aud": TOKEN_AUDIENCE, "exp": u64::MAX}).to_string();
         let token = format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
         let refused = async |from: &str| {
-            let answer = service.respond(Some(&token), from.parse().unwrap(), "node", None, CaRequester::NewNode).await;
+            let answer =
+                service.respond(Some(&token), from.parse().unwrap(), "node", None, CaRequester::NewNode, None).await;
             answer.unwrap_err().reason().name()
         };
         for _ in 0..12 {
@@ -551,7 +569,7 @@ mod tests {
     async fn refusals_of_strangers_are_counted_and_few_are_logged() {
         let service = service("");
         for _ in 0..1000 {
-            service.respond(None, [10, 0, 0, 1].into(), "node", None, CaRequester::NewNode).await.unwrap_err();
+            service.respond(None, [10, 0, 0, 1].into(), "node", None, CaRequester::NewNode, None).await.unwrap_err();
         }
         assert!(service.metrics().contains("{reason=\"TokenMissing\"} 1000\n"), "{}", service.metrics());
         assert!((0..1000).filter_map(|_| service.take_log_permit()).count() < 100);

@@ -1,15 +1,16 @@
 //! The published trust anchors of a CA: in a ConfigMap beside each cluster, and in a ClusterTrustBundle if the API
 //! server has them. They outlive the CA's Secret, and so show that nodes and clients depend on that CA.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::kubernetes::{SERVING_CA_CONFIG_MAP, TRUST_CONFIG_MAP};
 use crate::pki::{Certificate, Fingerprint};
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::policy::ClusterSigningPolicy;
-use crate::state::{CaOrigin, CaOwner, PublishedCaStatus};
-use crate::{kubernetes, pki};
+use crate::state::{CaOrigin, CaOwner, CaSecret, IssuingCa, PublishedCaStatus, ca_revision_key, has_signers_subject};
+use crate::{kubernetes, pki, state};
 
 /// The trust anchors of one CA, as they were read back.
 #[derive(Debug)]
@@ -17,7 +18,9 @@ pub(crate) struct PublishedTrust {
     /// The SHA-256 of the published text.
     digest: Fingerprint,
     /// Empty if the text cannot be parsed.
-    anchors: BTreeSet<Fingerprint>,
+    anchors: Vec<Certificate>,
+    /// Signers before 0.5.0 did not publish it.
+    pub revision: Option<CaRevision>,
     /// The namespace of the Secret that they are from. Signers before 0.2.0 did not publish it.
     ca_namespace: Option<String>,
 }
@@ -31,9 +34,8 @@ impl PublishedTrust {
         if pem.trim().is_empty() {
             return None;
         }
-        let certificates = pki::parse_public_pem(pem.as_bytes()).unwrap_or_default();
-        let anchors = certificates.iter().map(Certificate::fingerprint).collect();
-        Some(Self { digest: Fingerprint::of(pem.as_bytes()), anchors, ca_namespace: None })
+        let anchors = pki::parse_public_pem(pem.as_bytes()).unwrap_or_default();
+        Some(Self { digest: Fingerprint::of(pem.as_bytes()), anchors, revision: None, ca_namespace: None })
     }
 
     pub(crate) fn from_config_map(owner: &CaOwner, data: &BTreeMap<String, String>) -> Option<Self> {
@@ -43,7 +45,8 @@ impl PublishedTrust {
         }
         let published = Self::from_pem(pem)?;
         let ca_namespace = data.get(&namespace_key(owner)).filter(|name| name.len() <= MAX_NAMESPACE_BYTES).cloned();
-        Some(Self { ca_namespace, ..published })
+        let revision = revision_key(owner).and_then(|key| CaRevision::parse(data.get(&key)?));
+        Some(Self { ca_namespace, revision, ..published })
     }
 
     pub(crate) fn digest(&self) -> Fingerprint {
@@ -56,13 +59,24 @@ impl PublishedTrust {
     }
 
     pub(crate) fn has_any_of(&self, anchors: &[Certificate]) -> bool {
-        anchors.iter().any(|anchor| self.anchors.contains(&anchor.fingerprint()))
+        anchors.iter().any(|anchor| self.anchors.contains(anchor))
+    }
+
+    pub(crate) fn accepts(&self, issuer: &IssuingCa) -> bool {
+        issuer.is_anchored_in(&self.anchors)
+    }
+
+    /// Whether these are CAs that the signer has created for the Secret's tenant, and the Secret now has another one.
+    pub(crate) fn is_overwritten_in(&self, secret: &CaSecret) -> bool {
+        let tenant = state::cluster_ids(secret).first().copied();
+        self.anchors.iter().any(has_signers_subject)
+            && self.revision.as_ref().is_some_and(|revision| revision.is_of_cluster(tenant))
+            && !self.has_any_of(&state::certificates(secret, "tls.crt").unwrap_or_default())
     }
 
     /// Whether to publish `anchors` instead would remove none.
     pub(crate) fn is_covered_by(&self, anchors: &[Certificate]) -> bool {
-        let fingerprints = anchors.iter().map(Certificate::fingerprint).collect();
-        !self.anchors.is_empty() && self.anchors.is_subset(&fingerprints)
+        !self.anchors.is_empty() && self.anchors.iter().all(|anchor| anchors.contains(anchor))
     }
 }
 
@@ -90,7 +104,7 @@ pub(crate) fn config_map_data(
     roots: &str,
     policy: &ClusterSigningPolicy,
     status: &PublishedCaStatus,
-) -> Value {
+) -> BTreeMap<String, String> {
     let mut data = BTreeMap::new();
     data.insert(anchors_key(owner), anchors.to_owned());
     data.insert(namespace_key(owner), ca_namespace.to_owned());
@@ -105,13 +119,20 @@ pub(crate) fn config_map_data(
         }
         data.insert(kubernetes::policy_key(cluster), policy.to_string());
     }
-    json!(data)
+    data
 }
 
 fn anchors_key(owner: &CaOwner) -> String {
     match owner {
         CaOwner::Cluster { cluster, .. } => format!("{cluster}.crt"),
         CaOwner::Signer => "ca.crt".to_owned(),
+    }
+}
+
+pub(crate) fn revision_key(owner: &CaOwner) -> Option<String> {
+    match owner {
+        CaOwner::Cluster { cluster, .. } => Some(ca_revision_key(cluster)),
+        CaOwner::Signer => None,
     }
 }
 
@@ -135,16 +156,16 @@ mod tests {
         let lifetime = Duration::from_secs(3600);
         let policy = ClusterSigningPolicy::new(lifetime, CaOrigin::OfOneCluster, ".example.com, a.test");
         let published = r#"{"maxLeafLifetimeSeconds":3600,"maxNames":64,"ca":"ofOneCluster","allowedNames":[".example.com","a.test"]}"#;
-        let mut published: Value = serde_json::from_str(published).unwrap();
+        let mut published: serde_json::Value = serde_json::from_str(published).unwrap();
         published["caStatus"] = json!({"leavesEndWithinDays": 366, "conditions": []});
         let status = PublishedCaStatus { leaves_end_within_days: Some(366), conditions: Vec::new() };
         let want =
             json!({"events.crt": "x", "events.ca-namespace": "cas", "events.policy.json": published.to_string()});
         assert_eq!(config_map_name(&owner, "system"), ("prod", TRUST_CONFIG_MAP));
-        assert_eq!(config_map_data(&owner, "cas", "x", "", &policy, &status), want);
+        assert_eq!(json!(config_map_data(&owner, "cas", "x", "", &policy, &status)), want);
         let want = json!({"ca.crt": "x", "ca-namespace": "cas"});
         assert_eq!(config_map_name(&CaOwner::Signer, "system"), ("system", SERVING_CA_CONFIG_MAP));
-        assert_eq!(config_map_data(&CaOwner::Signer, "cas", "x", "", &policy, &status), want);
+        assert_eq!(json!(config_map_data(&CaOwner::Signer, "cas", "x", "", &policy, &status)), want);
         let name = kubernetes::trust_bundle_name("kraftlet.dev/kafka-node", "prod", "events");
         assert_eq!(name, "kraftlet.dev:kafka-node:prod.events");
     }

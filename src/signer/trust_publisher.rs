@@ -12,12 +12,13 @@ use serde_json::{Value, json};
 
 use crate::base::{Reason, lock};
 use crate::kubernetes;
-use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath};
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ObjectMeta, ResourcePath};
 use crate::program::whole_time;
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::policy::ClusterSigningPolicy;
 use crate::signer::refusal::SignerRefusal;
-use crate::signer::trust::{PublishedTrust, config_map_data, config_map_name};
-use crate::state::{CaOwner, PublishedCaStatus};
+use crate::signer::trust::{PublishedTrust, config_map_data, config_map_name, revision_key};
+use crate::state::{CaOwner, IssuingCa, PublishedCaStatus, REVISION};
 
 #[derive(Debug)]
 pub(crate) struct TrustPublisher {
@@ -38,6 +39,7 @@ struct TrustConfigMap {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct TrustBundle {
+    metadata: ObjectMeta,
     spec: TrustBundleSpec,
 }
 
@@ -61,19 +63,21 @@ impl TrustPublisher {
         Self { api, signer_name, ca_namespace: ca_namespace.to_owned(), no_bundles_at: Mutex::default() }
     }
 
-    /// `anchors` and `roots` are PEM.
     pub(crate) async fn publish(
         &self,
         owner: &CaOwner,
-        anchors: &str,
-        roots: &str,
+        issuer: &IssuingCa,
         policy: &ClusterSigningPolicy,
         status: &PublishedCaStatus,
     ) -> Result<(), SignerRefusal> {
-        let data = config_map_data(owner, &self.ca_namespace, anchors, roots, policy, status);
-        self.publish_config_map(owner, data).await.map_err(SignerRefusal::api_error(CONFIG_MAP))?;
+        let anchors = &issuer.anchors_pem();
+        let revision = CaRevision::of(issuer).to_string();
+        let mut data = config_map_data(owner, &self.ca_namespace, anchors, &issuer.roots_pem(), policy, status);
+        data.extend(revision_key(owner).map(|key| (key, revision.clone())));
+
+        self.publish_config_map(owner, json!(data)).await.map_err(SignerRefusal::api_error(CONFIG_MAP))?;
         if let Some(name) = self.bundle_name(owner) {
-            self.publish_trust_bundle(&name, anchors).await.map_err(SignerRefusal::api_error(BUNDLE))?;
+            self.publish_trust_bundle(&name, anchors, &revision).await.map_err(SignerRefusal::api_error(BUNDLE))?;
         }
         Ok(())
     }
@@ -107,7 +111,11 @@ impl TrustPublisher {
     async fn observe_trust_bundle(&self, name: &str) -> ApiResult<Option<PublishedTrust>> {
         let found: Option<TrustBundle> =
             self.api.find(&ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?).await?;
-        Ok(found.and_then(|bundle| PublishedTrust::from_pem(&bundle.spec.trust_bundle)))
+        Ok(found.and_then(|bundle| {
+            let mut published = PublishedTrust::from_pem(&bundle.spec.trust_bundle)?;
+            published.revision = bundle.metadata.annotations.get(REVISION).and_then(|text| CaRevision::parse(text));
+            Some(published)
+        }))
     }
 
     fn bundle_name(&self, owner: &CaOwner) -> Option<String> {
@@ -124,19 +132,22 @@ impl TrustPublisher {
         let labels = json!({"app.kubernetes.io/managed-by": "kraftlet-signer"});
         let metadata = json!({"namespace": namespace, "name": name, "labels": labels});
         let config_map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
-        self.patch_or_create(&ApiResource::CONFIG_MAPS.named(namespace, name)?, "data", &config_map).await
+        self.patch_or_create(&ApiResource::CONFIG_MAPS.named(namespace, name)?, &["data"], &config_map).await
     }
 
-    async fn publish_trust_bundle(&self, name: &str, pem: &str) -> ApiResult<()> {
+    async fn publish_trust_bundle(&self, name: &str, pem: &str, revision: &str) -> ApiResult<()> {
         if lock(&self.no_bundles_at).is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
             return Ok(());
         }
         let bundle = json!({
             "apiVersion": "certificates.k8s.io/v1", "kind": "ClusterTrustBundle",
-            "metadata": {"name": name},
+            "metadata": {"name": name, "annotations": {REVISION: revision}},
             "spec": {"signerName": self.signer_name, "trustBundle": pem},
         });
-        match self.patch_or_create(&ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?, "spec", &bundle).await {
+        match self
+            .patch_or_create(&ApiResource::CLUSTER_TRUST_BUNDLES.cluster_scoped(name)?, &["metadata", "spec"], &bundle)
+            .await
+        {
             // The API server is older than 1.37, or its ClusterTrustBundles are disabled.
             Err(error) if error.is_not_found() => {
                 if lock(&self.no_bundles_at).replace(Instant::now()).is_none() {
@@ -149,9 +160,9 @@ impl TrustPublisher {
         }
     }
 
-    /// Merges `field` of `object` into the existing object at `place`, or creates the object.
-    async fn patch_or_create(&self, place: &ResourcePath, field: &str, object: &Value) -> ApiResult<()> {
-        let patch = json!({field: object.get(field)});
+    /// Merges `fields` of `object` into the existing object at `place`, or creates the object.
+    async fn patch_or_create(&self, place: &ResourcePath, fields: &[&str], object: &Value) -> ApiResult<()> {
+        let patch = json!(BTreeMap::from_iter(fields.iter().map(|field| (field, object.get(field)))));
         match self.api.patch(place, &patch).await {
             Err(error) if error.is_not_found() => {}
             patched => return patched,

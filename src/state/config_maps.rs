@@ -12,6 +12,7 @@ use crate::base::ReportedError;
 use crate::cluster;
 use crate::cluster::{Cluster, ClusterIdentity};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ObjectMeta, SETTINGS_KEY};
+use crate::state::ca::status::ca_revision_key;
 use crate::state::records::{
     ConfigMapData, FORMAT_ANNOTATION, STATE_CONFIG_MAP, StateRecord, identity_key, log_ends_key,
 };
@@ -45,6 +46,10 @@ impl<'a> RecordPlace<'a> {
 
     pub fn of_log_ends(api: &'a ApiClient, cluster: &str) -> Self {
         Self { api, config_map: STATE_CONFIG_MAP, key: log_ends_key(cluster) }
+    }
+
+    pub(crate) fn of_ca_revision(api: &'a ApiClient, cluster: &str) -> Self {
+        Self { api, config_map: STATE_CONFIG_MAP, key: ca_revision_key(cluster) }
     }
 
     pub fn in_settings(api: &'a ApiClient, config_map: &'a str, record: StateRecord) -> Self {

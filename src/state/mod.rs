@@ -23,20 +23,28 @@ mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub(crate) use ca::import::with_unknown_clients;
+pub use ca::import::{first_copy, import_ca};
+pub use ca::input::parse_input;
+pub(crate) use ca::input::{INPUT, SecretWriter, parse_input_name};
 pub use ca::object::{CaSecret, SecretBytes};
-pub(crate) use ca::owner::CA_NAMESPACE;
 pub use ca::owner::CaOwner;
+pub(crate) use ca::owner::{CA_NAMESPACE, has_signers_subject};
 pub use ca::secret::{
-    ALLOWED_NAMES, COMPONENT, COMPONENT_CA, CaOrigin, IssuingCa, LEAVES_UNTIL, after_step, new_ca_secret,
+    ALLOWED_NAMES, COMPONENT, COMPONENT_CA, CaOrigin, IssuingCa, LEAVES_UNTIL, LeafHolder, new_ca_secret,
     parse_ca_secret, with_time,
 };
 pub(crate) use ca::secret::{
-    CA_ANNOTATION, EARLIER_CLUSTER_IDS, FORMAT, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, ROTATE, TENANT, certificates,
-    check_format, cluster_ids, has_outdated_format, in_current_format, with_first_ca, without_next_ca,
+    CA_ANNOTATION, EARLIER_CLUSTER_IDS, FORMAT, INPUT_REFUSED, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, REVISION,
+    ROTATE, TENANT, certificates, check_format, cluster_ids, has_outdated_format, in_current_format, old_anchors,
+    revision_at, split_allowed_names, with_first_ca, with_revision_after,
 };
 pub(crate) use ca::stages::is_abrupt;
-pub use ca::stages::{CaReplacementSchedule, CaReplacementStep, TrustFirst, extended_leaves_until, next_ca_step};
+pub use ca::stages::{CaReplacementSchedule, CaReplacementStep, CaSuccessor, TrustFirst, next_ca_step};
 pub use ca::status::PublishedCaStatus;
+pub(crate) use ca::status::ca_revision_key;
+pub use ca::steps::after_step;
+pub(crate) use ca::steps::without_next_ca;
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{

@@ -17,6 +17,7 @@ use kraftlet::pki;
 use kraftlet::pki::{Certificate, ExtendedKeyUsage, StorePassword};
 use serde_json::json;
 
+use crate::signer_cas::{complete_rotation, copy_path};
 use crate::support::client_cas::root_and_issuer;
 use crate::support::signer_bench::{CONFIG_MAP, SECRET, SETTINGS, SignerTestBench, TRUST, port_in, token};
 use crate::support::wait::wait_for;
@@ -317,6 +318,7 @@ fn root_of_an_intermediate_ca_is_only_for_clients() {
             secret["data"]["client-roots.crt"] = json!(BASE64_STANDARD.encode(roots));
         }
         application.bench.objects.put(SECRET, secret);
+        complete_rotation(&application.bench, &copy_path(SECRET));
         application.run_init();
         assert_eq!(application.subjects_in_ca_folder(), ["CN=issuer", "CN=root"]);
         let mut trusted =

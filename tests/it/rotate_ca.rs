@@ -130,7 +130,7 @@ fn ca_of_another_owner_is_refused_with_the_steps() {
 }
 
 #[test]
-fn secret_of_a_client_has_the_root_only_for_openssl() {
+fn secret_of_a_client_has_the_root_too() {
     let proxied = cluster_of_signer();
     let (root, issuer) = root_and_issuer();
     let published = json!({"events.crt": issuer.pem(), "events.roots.pem": root.pem()});
@@ -141,7 +141,7 @@ fn secret_of_a_client_has_the_root_only_for_openssl() {
     let file = |name: &str| BASE64_STANDARD.decode(secret["data"][name].as_str().unwrap()).unwrap();
     assert_eq!(String::from_utf8(file("ca.crt")).unwrap(), issuer.pem() + &root.pem());
     let java = kraftlet::kafka::parse_properties(&file("client.properties")).unwrap();
-    assert!(java.contains(&("ssl.truststore.certificates".to_owned(), issuer.pem())));
+    assert!(java.contains(&("ssl.truststore.certificates".to_owned(), issuer.pem() + &root.pem())));
 }
 
 #[test]
@@ -156,4 +156,39 @@ fn next_ca_that_may_have_leaked_too_is_announced() {
         secret["data"]["next.key"] = next["data"]["tls.key"].clone();
     });
     assert!(is_announced());
+}
+
+#[test]
+fn lost_secret_ends_the_command() {
+    let proxied = cluster_of_signer();
+    proxied.objects.remove(SECRET);
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run");
+    assert!(code == 2 && failed.contains("[CaSecretMissing]"), "{failed}");
+}
+
+#[test]
+fn own_ca_is_checked_before_anything_changes() {
+    let proxied = cluster_of_signer();
+    let input = || proxied.objects.get(SECRET).unwrap()["metadata"]["annotations"]["kraftlet.dev/ca-input"].clone();
+    let check = |flags: &str, want_code, want: &str| {
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rotate-ca --to own{flags}"));
+        assert!(code == want_code && format!("{printed}{failed}").contains(want), "{printed}{failed}");
+    };
+    check("", 2, "a signer before 0.5.0");
+
+    proxied.objects.edit(TRUST, |trust| trust["data"]["events.ca-revision"] = json!("1.0.."));
+    check("", 2, "Secret cas/own does not exist");
+
+    proxied.objects.put(&SECRET.replace("prod.events", "own"), cluster_of_signer().objects.get(SECRET).unwrap());
+    check("", 2, "`kubectl annotate secret prod.events -n cas --overwrite kraftlet.dev/allowed-names=events-node`");
+
+    proxied
+        .objects
+        .edit(SECRET, |secret| secret["metadata"]["annotations"]["kraftlet.dev/allowed-names"] = json!("events-node"));
+    check(" --dry-run", 0, "next: signer: follow Secret own");
+    check(" --trusted-outside", 64, "[CaRotationNotStarted]");
+    assert_eq!(input(), Value::Null);
+
+    check(" --timeout 1s", 1, "the signer has not imported Secret own");
+    assert_eq!(input(), "own");
 }

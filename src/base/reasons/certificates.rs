@@ -503,7 +503,7 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
 
     /// The nodes trust a CA above their issuer. Every CA below it can issue a certificate of a node.
     ///
-    /// Make the issuer the only trust anchor: see [Change to your own CA](../how-to/own-ca.md#3-remove-the-old-ca).
+    /// Make the issuer the only trust anchor: see [Use your own CA](../how-to/own-ca.md#what-the-nodes-trust).
     TrustAnchorAboveIssuer,
 
     /// The old and new CAs together are more than the 300 that a truststore may have.
@@ -515,6 +515,6 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// No CA rotation is in progress. As the result of `forget-old-trust`: no CA was removed.
     ///
     /// Nothing. If the old CA is still trusted, [remove it from the source
-    /// first](../how-to/own-ca.md#3-remove-the-old-ca).
+    /// first](../how-to/own-ca.md#what-the-nodes-trust).
     TrustAnchorsCurrent,
 }}}

@@ -46,9 +46,9 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Check that the pod runs, and the network policy.
     AgentUnreachable,
 
-    /// `kubectl kraftlet rotate-ca` replaces only a CA that the signer has created.
+    /// `kubectl kraftlet rotate-ca` cannot create the next CA: the source is not the signer, or the CA is yours.
     ///
-    /// Follow the steps that are printed, or [Change to your own CA](../how-to/own-ca.md).
+    /// Follow the steps that are printed, or [Use your own CA](../how-to/own-ca.md).
     CaNotManaged,
 
     /// `kubectl kraftlet rotate-ca --trusted-outside` finds no next CA that clients could trust.

@@ -9,14 +9,20 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// a backup at once, because clients do not trust the new CA.
     CaCreated,
 
+    /// A Secret with a CA of yours is incomplete, invalid, expired, or has a retired key. The signer continues with the
+    /// CA that it has imported before.
+    ///
+    /// Correct that Secret before the present CA expires: [Use your own CA](../how-to/own-ca.md#if-the-signer-refuses-a-ca).
+    CaInputRefused,
+
     /// A namespace has too many CAs, or too many are [set aside](../how-to/back-up-and-restore.md#cas-that-are-set-aside) for
     /// one cluster.
     ///
     /// Delete the Secrets of clusters that no longer exist, in the namespace `kraftlet-ca`.
     CaLimitExceeded,
 
-    /// The signer lacks the CA of a cluster that has run, or whose trust anchors are published. It issues no
-    /// certificates for it.
+    /// The signer lacks the CA of a cluster that has run, or whose trust anchors are published, or it has only
+    /// [an older one](../how-to/back-up-and-restore.md#an-old-backup). It issues no certificates for that cluster.
     ///
     /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or order a new one. For a removed cluster, [delete the trust
     /// anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster).

@@ -9,7 +9,7 @@
 //!
 //! This file does I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -53,7 +53,11 @@ pub struct SignerClient {
     pub retry_within: Duration,
     /// Whether requests have [`signer_api::EXISTING_CA_QUERY`].
     pub needs_existing_ca: bool,
+    pub ca_revisions: CaRevisions,
 }
+
+/// By the name of the certificate: the last [`SignerApiResponse::ca_revision`]. The clients of a process share them.
+pub type CaRevisions = Arc<Mutex<BTreeMap<String, String>>>;
 
 /// The environment variable with the CA of the signer's own certificate, in PEM format.
 pub const SIGNER_CA: &str = "KRAFTLET_SIGNER_CA";
@@ -98,6 +102,7 @@ impl SignerClient {
             first_anchors: std::env::var(SIGNER_CA).unwrap_or_default(),
             retry_within: FETCH_RETRY_TIMEOUT,
             needs_existing_ca: false,
+            ca_revisions: CaRevisions::default(),
         }
     }
 
@@ -171,7 +176,10 @@ impl SignerClient {
                     SourceError::retryable(Reason::SignerNotResponding, message)
                 })??;
             if status == 200 {
-                return serde_json::from_slice(&response).map_err(|error| self.invalid_response(&error));
+                let response: SignerApiResponse =
+                    serde_json::from_slice(&response).map_err(|error| self.invalid_response(&error))?;
+                lock(&self.ca_revisions).insert(self.certificate.clone(), response.ca_revision.clone());
+                return Ok(response);
             }
             let refusal: SignerApiRefusal = serde_json::from_slice(&response).unwrap_or_default();
             if Reason::from_name(&refusal.reason) != Some(Reason::SignerNotLeader) || Instant::now() + delay >= deadline
@@ -209,6 +217,12 @@ impl SignerClient {
         let mut uri = format!("{path}?certificate={}", self.certificate);
         if self.needs_existing_ca {
             uri += &format!("&{}", signer_api::EXISTING_CA_QUERY);
+        }
+        if let Some(revision) = lock(&self.ca_revisions).get(&self.certificate)
+            && !revision.is_empty()
+            && revision.chars().all(|one| one.is_ascii_alphanumeric() || one == '.')
+        {
+            uri += &format!("&{}{revision}", signer_api::CA_REVISION_QUERY);
         }
         Request::builder()
             .method(method)

@@ -9,10 +9,10 @@ use indicatif::ProgressBar;
 
 use crate::agent_api::OrderKind;
 use crate::base::{Reason, error_chain};
-use crate::kubernetes::ResourcePath;
 use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
 use crate::operations::access;
 use crate::operations::rotation::observer::ObservedRotation;
+use crate::operations::rotation::secrets::CaSecrets;
 use crate::operations::rotation::stage::RotationAction;
 use crate::program::CommandError;
 use crate::session::{ClusterSession, CommandProgress};
@@ -22,7 +22,7 @@ use crate::{on_call, program};
 pub(crate) struct RotationActor<'a> {
     pub session: &'a ClusterSession,
     pub progress: &'a CommandProgress,
-    pub secret_path: &'a ResourcePath,
+    pub secrets: &'a CaSecrets<'a>,
     pub orders_port: u16,
     pub observed: &'a ObservedRotation,
 }
@@ -41,7 +41,7 @@ impl RotationActor<'_> {
         for action in actions {
             let RotationAction::Signer(order) = action else { continue };
             self.announce(action);
-            match self.session.api.patch(self.secret_path, &order.patch(&self.observed.secret)).await {
+            match self.secrets.patch(&self.observed.secret, &order.patch(&self.observed.secret)).await {
                 Err(error) if error.is_conflict() => return Ok(false),
                 patched => patched.map_err(|error| self.progress.api_failure(&error))?,
             }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Reason, error_chain};
 use crate::on_call::{parse_timeout, span};
 use crate::operations::access::{QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
 use crate::operations::rotation::actions::RotationActor;
@@ -17,26 +17,34 @@ use crate::operations::rotation::observer::{ObservedRotation, RotationObserver};
 use crate::operations::rotation::stage::{RotationAction, RotationOverrides, RotationStage, RotationStep, next_step};
 use crate::pki::Fingerprint;
 use crate::program::{CommandError, Exit};
-use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, with_cluster};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, StepError, with_cluster,
+};
+use crate::state;
+use crate::state::{CaOrigin, INPUT, RecordPlace};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kubectl kraftlet rotate-ca --namespace prod --dry-run
   kubectl kraftlet rotate-ca --namespace prod
+  kubectl kraftlet rotate-ca --namespace prod --to events-ca
   kubectl kraftlet rotate-ca --namespace prod --trusted-outside --lock-out User:CN=retired
 
 The stages are: trust the next CA, issue certificates with it, remove the old CA. A stage ends when all nodes and \
 all applications with the sidecar have confirmed it, and no other client would be locked out. Until then, the \
 command names what it waits for. The last stage ends the connections of the old CA. No pod restarts. After Ctrl-C or a timeout, run it again: it continues the rotation \
-that is in progress, and otherwise starts one.
+that is in progress, and otherwise starts one. With a CA of your own, first put the next one into its Secret.
 
 Required permissions: list pods; get and create pods/portforward, also in the namespaces of clients.allow; get \
-configmaps; get and patch the Secret <namespace>.<cluster> in kraftlet-ca.
+configmaps; get and patch the cluster's Secrets in kraftlet-ca. Optional: patch the ConfigMap kraftlet-state.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 pub(crate) struct KubectlRotateCaArgs {
     /// Print the stage, the next actions and what they wait for, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Change to your own CA in this Secret of the namespace kraftlet-ca; the signer then follows its changes
+    #[arg(long, value_name = "SECRET", value_parser = state::parse_input_name)]
+    to: Option<String>,
     /// Confirm that all clients without the sidecar or the engine trust the next CA, which kraftlet cannot observe
     #[arg(long)]
     trusted_outside: bool,
@@ -72,6 +80,9 @@ const SIDECAR_WAIT: Duration = Duration::from_secs(5);
 /// The signer permits a pod one request in twenty seconds.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A dry run waits only for a failed request, or for the signer to notice a changed Secret.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Further ones are only counted.
 const MAX_SHOWN_HOLDS: usize = 50;
 
@@ -81,12 +92,14 @@ const UNKNOWABLE: &str = "kraftlet cannot know which CAs a client without the si
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(), CommandError> {
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
         let operation = format!("cannot rotate the CA of {}", session.cluster);
+        let timeout = if args.dry_run { args.timeout.min(DRY_RUN_TIMEOUT) } else { args.timeout };
         let rotation = Rotation {
             session: &session,
             args,
             observer: RotationObserver::new(&session, args.orders.port, args.quiet.quiet_period).await?,
-            progress: CommandProgress::new(operation, args.timeout, Reason::CaRotationTimedOut),
+            progress: CommandProgress::new(operation, timeout, Reason::CaRotationTimedOut),
         };
+        rotation.change_input().await?;
         if args.dry_run { rotation.print_plan().await } else { rotation.run().await }
     });
     result.map_err(|error| {
@@ -99,13 +112,36 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
 }
 
 impl Rotation<'_> {
+    /// Carries out `--to`. A dry run only checks it.
+    async fn change_input(&self) -> Result<(), CommandError> {
+        let Some(name) = &self.args.to else { return Ok(()) };
+        let secrets = &self.observer.secrets;
+        let change = async || {
+            let checked = secrets.check_input(name, &self.observer.settings).await?;
+            if self.args.dry_run || checked.metadata.annotations.get(INPUT) == Some(name) {
+                return Ok(());
+            }
+            if self.args.trusted_outside {
+                return Err(StepError::Failed(not_started_error()));
+            }
+            Ok(secrets.set_input(&checked, name).await?)
+        };
+        self.progress.retry_until("changing the Secret", change).await
+    }
+
     async fn print_plan(&self) -> Result<(), CommandError> {
         let observed = self.observe().await?;
         let observation = &observed.observation;
         let step = self.plan(&observed, false);
         self.print_earlier_rotation(step.stage, &observed);
         self.progress.print(&step.stage.to_string());
-        step.actions.iter().for_each(|action| self.progress.print(&format!("  next: {action}")));
+        match (&self.args.to, step.stage) {
+            (Some(name), _) => self.progress.print(&format!("  next: signer: follow Secret {name}")),
+            (None, RotationStage::Idle) if observed.issuer.origin() == CaOrigin::Brought => {
+                self.progress.print(&format!("  {}", no_next_ca_error(&observed).message()));
+            }
+            (None, _) => step.actions.iter().for_each(|action| self.progress.print(&format!("  next: {action}"))),
+        }
         self.print_holds("waits for", &step.holds);
         if step.stage == RotationStage::Idle {
             let clients = &observation.clients;
@@ -136,13 +172,18 @@ impl Rotation<'_> {
         loop {
             let step = self.plan(&observed, acted_at.elapsed() < SIDECAR_WAIT);
             if step.stage == RotationStage::Idle && stage != RotationStage::Idle && step.holds.is_empty() {
+                self.record_revision(&observed).await;
                 self.print_result(first_signing, &observed);
                 return Ok(());
             }
+            if step.stage == RotationStage::Idle
+                && step.holds.is_empty()
+                && observed.issuer.origin() == CaOrigin::Brought
+            {
+                return Err(no_next_ca_error(&observed));
+            }
             if step.stage == RotationStage::Idle && stage == RotationStage::Idle && self.args.trusted_outside {
-                let message =
-                    "no rotation is in progress, so no client can trust the next CA; want no --trusted-outside";
-                return Err(CommandError::new(Exit::Usage, Reason::CaRotationNotStarted, message));
+                return Err(not_started_error());
             }
             // A node that does not respond for a moment makes an earlier stage incomplete.
             if step.stage > stage {
@@ -178,6 +219,17 @@ impl Rotation<'_> {
         self.progress.retry_until("observing", async || self.observer.observe().await).await
     }
 
+    /// With this record, the signer refuses an older CA also after the loss of the whole Kubernetes.
+    async fn record_revision(&self, observed: &ObservedRotation) {
+        let Some(revision) = &observed.revision else { return };
+        let place = RecordPlace::of_ca_revision(&self.session.api, &self.session.cluster);
+        if let Err(error) = place.change(|_| Ok(Some(revision.clone()))).await {
+            let cause = error_chain(&error);
+            self.progress
+                .print(&format!("delete the backups of the old CA, because a restore may not notice them: {cause}"));
+        }
+    }
+
     fn plan(&self, observed: &ObservedRotation, waits_for_sidecars: bool) -> RotationStep {
         let overrides = RotationOverrides {
             is_trusted_outside: self.args.trusted_outside,
@@ -191,7 +243,7 @@ impl Rotation<'_> {
         RotationActor {
             session: self.session,
             progress: &self.progress,
-            secret_path: &self.observer.secret_path,
+            secrets: &self.observer.secrets,
             orders_port: self.args.orders.port,
             observed,
         }
@@ -199,8 +251,14 @@ impl Rotation<'_> {
 
     /// After stage 1, the CA that signs is already the new one of that rotation.
     fn print_earlier_rotation(&self, stage: RotationStage, observed: &ObservedRotation) {
-        if stage > RotationStage::Trust && observed.observation.is_published {
-            let subject = observed.signing.subject();
+        if let Some(input) = observed.secret.metadata.annotations.get(INPUT) {
+            if stage != RotationStage::Idle {
+                self.progress.print(&format!(
+                    "the rotation ends with the CA in Secret {input}; if that key has leaked, replace it"
+                ));
+            }
+        } else if stage > RotationStage::Trust && observed.observation.is_published {
+            let subject = observed.issuer.ca.certificate().subject();
             self.progress.print(&format!(
                 "this run completes an earlier rotation and keeps {subject}; a second run replaces it"
             ));
@@ -218,13 +276,16 @@ impl Rotation<'_> {
                  kubectl kraftlet restart --cluster {cluster}{flags}"
             ));
         }
-        let subject = observed.signing.subject();
+        let subject = observed.issuer.ca.certificate().subject();
         let result = if first_signing == observed.observation.signing {
             format!("the earlier rotation is complete, and the CA is now {subject}; back it up")
         } else {
             format!("the CA is now {subject}; back it up")
         };
         self.progress.print(&result);
+        if let Some(note) = further_trust(observed) {
+            self.progress.print(&note);
+        }
     }
 
     fn print_new_holds(&self, step: &RotationStep, printed: &mut Vec<RotationHold>) {
@@ -274,4 +335,28 @@ impl Rotation<'_> {
         let message = format!("timeout after {}: {stage}{}", span(self.args.timeout), BoundedText::new(waits));
         CommandError::new(Exit::Retryable, Reason::CaRotationTimedOut, message)
     }
+}
+
+fn not_started_error() -> CommandError {
+    let message = "no rotation is in progress, so no client can trust the next CA; want no --trusted-outside";
+    CommandError::new(Exit::Usage, Reason::CaRotationNotStarted, message)
+}
+
+fn no_next_ca_error(observed: &ObservedRotation) -> CommandError {
+    let metadata = &observed.secret.metadata;
+    let input = metadata.annotations.get(INPUT).unwrap_or(&metadata.name);
+    let message =
+        format!("the CA in Secret {input} signs already; first put one with a new key there: docs/how-to/own-ca.md");
+    CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, message)
+        .with_notes(Vec::from_iter(further_trust(observed)))
+}
+
+/// No rotation ends a key that the user's `ca.crt` covers.
+fn further_trust(observed: &ObservedRotation) -> Option<String> {
+    let other = observed.issuer.anchors.iter().find(|anchor| !anchor.is_same_ca(observed.issuer.ca.certificate()))?;
+    Some(format!(
+        "the nodes still accept every certificate below {}, because your ca.crt has it; to end that: \
+         docs/how-to/own-ca.md#what-the-nodes-trust",
+        BoundedText::new(other.subject())
+    ))
 }

@@ -3,6 +3,7 @@
 
 mod signer_order;
 mod stage;
+mod secrets;
 mod observer;
 mod actions;
 mod command;

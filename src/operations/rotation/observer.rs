@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -9,23 +10,28 @@ use crate::base::{Reason, error_chain};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
-use crate::kubernetes::{ApiResource, ResourcePath, TRUST_CONFIG_MAP};
+use crate::kubernetes::TRUST_CONFIG_MAP;
 use crate::on_call::AgentResponse;
 use crate::operations::access;
 use crate::operations::access::RotationHold;
+use crate::operations::rotation::secrets::CaSecrets;
 use crate::operations::rotation::signer_order::CaGenerations;
 use crate::operations::rotation::stage::{NodeStore, RotationObservation};
+use crate::pki;
 use crate::pki::Certificate;
 use crate::program::{CommandError, Exit};
 use crate::reload::LeafStatus;
 use crate::session::{ClusterSession, SettingsConfigMap, StepError};
-use crate::state::{CA_NAMESPACE, CaSecret, parse_ca_secret};
+use crate::state::{CaSecret, INPUT, IssuingCa, ca_revision_key};
 use crate::workloads::ClusterPod;
-use crate::{pki, session};
 
 pub(crate) struct RotationObserver<'a> {
     session: &'a ClusterSession,
-    pub secret_path: ResourcePath,
+    pub secrets: CaSecrets<'a>,
+    /// As they were when the command began.
+    pub settings: Cluster,
+    /// The anchors that the Secret has had since then.
+    seen_anchors: RefCell<AnchorFingerprints>,
     orders_port: u16,
     quiet_period: Duration,
 }
@@ -33,7 +39,9 @@ pub(crate) struct RotationObserver<'a> {
 pub(crate) struct ObservedRotation {
     pub observation: RotationObservation,
     pub secret: CaSecret,
-    pub signing: Certificate,
+    pub issuer: IssuingCa,
+    /// As the signer has published it.
+    pub revision: Option<String>,
     pub pods: Vec<ClusterPod>,
     /// The pods in which a connection outlasts the removal of its CA.
     pub keep_connections: Vec<String>,
@@ -50,21 +58,27 @@ impl<'a> RotationObserver<'a> {
         if !used_certificates(&settings).any(CertificateConfig::is_from_signer) {
             return Err(other_source_refusal(&settings, &session.flags));
         }
-        let mut published = session::published_data(session).await?;
-        let ca_namespace = published.remove(&format!("{}.ca-namespace", session.cluster));
-        let name = format!("{}.{}", session.api.namespace(), session.cluster);
-        let secret_path = ApiResource::SECRETS.named(ca_namespace.as_deref().unwrap_or(CA_NAMESPACE), &name);
-        let secret_path = secret_path.map_err(|error| session.access.api_failure("cannot find the CA", &error))?;
-        Ok(Self { session, secret_path, orders_port, quiet_period })
+        Ok(Self {
+            session,
+            secrets: CaSecrets::new(session).await?,
+            settings,
+            seen_anchors: RefCell::default(),
+            orders_port,
+            quiet_period,
+        })
     }
 
     /// The Secret is read first. What nodes and clients report afterwards is then at least as new.
     pub(crate) async fn observe(&self) -> Result<ObservedRotation, StepError> {
         let session = self.session;
-        let secret: CaSecret = session.api.get(&self.secret_path).await?;
-        let issuer = parse_ca_secret(&secret).map_err(|error| StepError::Failed(CommandError::from(error)))?;
-        let cas = CaGenerations::of(&issuer).ok_or_else(|| StepError::Failed(own_ca_refusal(&secret)))?;
-        let published = session.config_map(TRUST_CONFIG_MAP).await?.data.remove(&format!("{}.crt", session.cluster));
+        let (secret, issuer) = self.secrets.read().await?;
+        let mut cas =
+            CaGenerations::of(&self.secrets.owner, &secret, &issuer).ok_or_else(|| untrusted_ca_refusal(&secret))?;
+        self.seen_anchors.borrow_mut().extend(fingerprints(&cas.all));
+        cas.seen = self.seen_anchors.borrow().clone();
+        let mut data = session.config_map(TRUST_CONFIG_MAP).await?.data;
+        let revision = data.remove(&ca_revision_key(&session.cluster));
+        let published = data.remove(&format!("{}.crt", session.cluster));
         // Anchors that cannot be read count as not published.
         let published = pki::parse_pem(published.unwrap_or_default().as_bytes()).unwrap_or_default();
         let pods = session.list_pods().await?;
@@ -86,13 +100,14 @@ impl<'a> RotationObserver<'a> {
             signing: cas.signing.fingerprint(),
             next: cas.next.as_ref().map(Certificate::fingerprint),
             old: fingerprints(&cas.old),
-            is_published: !cas.has_pending_step && fingerprints(&published) == fingerprints(cas.all()),
+            all: fingerprints(&cas.all),
+            is_published: !cas.has_pending_step && fingerprints(&published) == fingerprints(&cas.all),
             stores,
             unknown_nodes,
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
             clients: clients.await?,
         };
-        Ok(ObservedRotation { observation, secret, signing: cas.signing, pods, keep_connections })
+        Ok(ObservedRotation { observation, secret, issuer, revision, pods, keep_connections })
     }
 }
 
@@ -161,10 +176,12 @@ fn node_store(
 ) -> Option<NodeStore> {
     let config = settings.certificates.get(certificate.name.as_str()).filter(|config| config.is_from_signer())?;
     let trust = &certificate.trust;
-    let named = fingerprints(cas.all());
+    let named = fingerprints(&cas.all);
     // The files in `trust` add anchors that stay.
     let is_former = |anchor: &&AnchorSnapshot| {
-        let is_from_source = config.trust_anchor_files.is_empty() || cas.is_sibling(anchor.subject.as_str());
+        let is_from_source = config.trust_anchor_files.is_empty()
+            || cas.seen.contains(&anchor.fingerprint)
+            || cas.is_sibling(anchor.subject.as_str());
         is_from_source && !named.contains(&anchor.fingerprint)
     };
     let fetches_on_order = matches!(config.source, ConfiguredSource::Signer(_));
@@ -175,6 +192,16 @@ fn node_store(
     if snapshot.agent.reload == Some(ReloadSetting::AdminApi) {
         state += "; with reload: adminApi, it needs kubectl kraftlet restart";
     }
+
+    let signing = cas.signing.fingerprint();
+    let mut leaf_anchor = certificate.installed.as_ref().and_then(|leaf| leaf.anchor);
+    let mut needed = trust.needed_anchors.as_ref().map(|needed| AnchorFingerprints::from_iter(needed.iter().copied()));
+    // A leaf of the signing CA also verifies under a trusted root, but does not need it.
+    if let Some(needed) = needed.as_mut().filter(|needed| needed.contains(&signing)) {
+        needed.retain(|anchor| *anchor == signing || !cas.covering.contains(anchor));
+        leaf_anchor = leaf_anchor.map(|anchor| if cas.covering.contains(&anchor) { signing } else { anchor });
+    }
+
     Some(NodeStore {
         pod: pod.to_owned(),
         certificate: config.name.clone(),
@@ -184,8 +211,8 @@ fn node_store(
         loaded: trust.loaded_anchors.iter().copied().collect(),
         former: trust.anchors.iter().filter(is_former).map(|anchor| anchor.fingerprint).collect(),
         retains_former: trust.stage == Reason::OldCaRetained,
-        leaf_anchor: certificate.installed.as_ref().and_then(|leaf| leaf.anchor),
-        needed: trust.needed_anchors.as_ref().map(|needed| needed.iter().copied().collect()),
+        leaf_anchor,
+        needed,
         state,
     })
 }
@@ -199,7 +226,7 @@ fn earlier_settings_hold(
 ) -> Option<RotationHold> {
     let name = certificate.name.as_str();
     let anchor = certificate.installed.as_ref().and_then(|leaf| leaf.anchor);
-    let is_of_this_ca = cas.all().any(|ca| Some(ca.fingerprint()) == anchor);
+    let is_of_this_ca = cas.all.iter().any(|ca| Some(ca.fingerprint()) == anchor);
     let cause = format!("it runs with earlier settings for certificate {name}; restart it");
     (is_of_this_ca || !settings.certificates.contains_key(name)).then(|| RotationHold::new(pod, cause))
 }
@@ -212,12 +239,10 @@ fn fingerprints<'a>(certificates: impl IntoIterator<Item = &'a Certificate>) -> 
     certificates.into_iter().map(Certificate::fingerprint).collect()
 }
 
-fn own_ca_refusal(secret: &CaSecret) -> CommandError {
-    let message = format!(
-        "Secret {} has a CA of your own, which the signer does not replace; docs/how-to/own-ca.md has the steps",
-        secret.metadata.name
-    );
-    CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, message)
+fn untrusted_ca_refusal(secret: &CaSecret) -> StepError {
+    let name = secret.metadata.annotations.get(INPUT).unwrap_or(&secret.metadata.name);
+    let message = format!("ca.crt of Secret {name} has neither its CA nor one above it; add it");
+    StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::CaSecretIncomplete, message))
 }
 
 fn other_source_refusal(settings: &Cluster, flags: &str) -> CommandError {

@@ -5,15 +5,23 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::pki::Certificate;
-use crate::state::{CaSecret, IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE};
+use crate::certificates::AnchorFingerprints;
+use crate::pki::{Certificate, is_anchored};
+use crate::state::{CaOwner, CaSecret, IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE, certificates, old_anchors};
 
-/// The CAs of one cluster.
+/// The trust anchors of one cluster, by their roles.
 #[derive(Debug, Clone)]
 pub(crate) struct CaGenerations {
     pub signing: Certificate,
     pub next: Option<Certificate>,
     pub old: Vec<Certificate>,
+    /// With those that a user's `ca.crt` adds.
+    pub all: Vec<Certificate>,
+    /// The anchors and roots under which the signing CA verifies.
+    pub covering: AnchorFingerprints,
+    /// Those that earlier observations have found in the Secret.
+    pub seen: AnchorFingerprints,
+    owner: CaOwner,
     /// Whether the signer has not carried out an order yet, or has not recorded that it has published the next CA.
     pub has_pending_step: bool,
 }
@@ -29,27 +37,41 @@ pub(crate) enum CaRotationOrder {
 const LONG_AGO: &str = "2000-01-01T00:00:00Z";
 
 impl CaGenerations {
-    /// `None` for a user's own CA, which the signer does not replace.
-    pub(crate) fn of(issuer: &IssuingCa) -> Option<Self> {
+    /// `None` for a Secret without stages, and for one whose anchors do not cover its CA.
+    pub(crate) fn of(owner: &CaOwner, secret: &CaSecret, issuer: &IssuingCa) -> Option<Self> {
         let state = issuer.replacement_state?;
-        let mut anchors = issuer.anchors.iter().cloned();
-        let signing = anchors.next()?;
-        let next = state.next.and_then(|_| anchors.next());
+        let old = old_anchors(secret).ok()?;
+        let anchor_of = |key: &str| {
+            let chain = certificates(secret, key).ok()?;
+            let (ca, above) = chain.split_first()?;
+            let mut kept = issuer.anchors.iter().filter(|anchor| !old.contains(anchor));
+            kept.rfind(|anchor| is_anchored(ca, above, std::slice::from_ref(anchor))).cloned()
+        };
+        let signing = anchor_of("tls.crt")?;
+        let next = state.next.and_then(|_| anchor_of("next.crt"));
+        let known = issuer.anchors.iter().chain(&issuer.roots);
+        let covering = known.filter(|ca| issuer.is_anchored_in(std::slice::from_ref(ca))).map(Certificate::fingerprint);
+
         let is_preparing_next = state.next.map_or(state.is_requested, |next| next.trusted_since.is_none());
         let long_ago = LONG_AGO.parse::<Timestamp>().ok().map(SystemTime::from);
         let is_ordered = [state.next.and_then(|next| next.trusted_since), state.old_until].contains(&long_ago);
-        Some(Self { signing, next, old: anchors.collect(), has_pending_step: is_preparing_next || is_ordered })
+        Some(Self {
+            signing,
+            next,
+            old,
+            all: issuer.anchors.clone(),
+            covering: covering.collect(),
+            seen: AnchorFingerprints::new(),
+            owner: owner.clone(),
+            has_pending_step: is_preparing_next || is_ordered,
+        })
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Certificate> {
-        std::iter::once(&self.signing).chain(&self.next).chain(&self.old)
-    }
-
-    /// Whether this is the subject of a CA that the signer has created for the same cluster. Those differ in their last
-    /// word.
+    /// Whether this is the subject of an earlier CA of the same cluster. A user's keeps its subject, and those that the
+    /// signer creates differ in their last word.
     pub(crate) fn is_sibling(&self, subject: &str) -> bool {
-        let stem = |subject: &str| subject.rsplit_once(' ').map(|(stem, _)| stem.to_owned());
-        stem(subject).is_some_and(|found| Some(found) == stem(self.signing.subject()))
+        let suffix = subject.rsplit(' ').next().unwrap_or_default();
+        subject == self.signing.subject() || subject == format!("CN={}", self.owner.common_name(suffix))
     }
 }
 

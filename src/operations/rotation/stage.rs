@@ -20,6 +20,8 @@ pub(crate) struct RotationObservation {
     pub next: Option<Fingerprint>,
     /// The earlier CAs in the Secret.
     pub old: AnchorFingerprints,
+    /// All trust anchors in the Secret.
+    pub all: AnchorFingerprints,
     /// Whether the signer has carried out all orders, and has published the CAs of the Secret.
     pub is_published: bool,
     /// One for each certificate of a node that is from this CA.
@@ -47,7 +49,7 @@ pub(crate) struct NodeStore {
     /// Whether the agent has noticed that, and keeps them only for clients.
     pub retains_former: bool,
     pub leaf_anchor: Option<Fingerprint>,
-    /// The anchors of all leaves that are in use; `None` if that is unknown.
+    /// The anchors of the leaf that all channels use; `None` if that is unknown.
     pub needed: Option<AnchorFingerprints>,
     /// How the agent describes its state, and what a person can do.
     pub state: String,
@@ -174,8 +176,10 @@ impl StagePlanner<'_> {
         if !self.observed.old.is_empty() {
             return self.order_if_free(CaRotationOrder::RemoveOld);
         }
-        let signing = self.observed.signing;
-        self.check_applications("it still trusts the old CA", |status| status.anchors == [signing]);
+        let all = &self.observed.all;
+        self.check_applications("it still trusts the old CA", |status| {
+            status.anchors.iter().all(|one| all.contains(one))
+        });
         if !self.holds.is_empty() {
             return;
         }
@@ -362,6 +366,7 @@ mod tests {
             signing: ca(signing),
             next: None,
             old: cas(&[]),
+            all: cas(&[signing]),
             is_published: true,
             stores: vec![store],
             unknown_nodes: Vec::new(),

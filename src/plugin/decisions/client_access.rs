@@ -1,7 +1,7 @@
 //! How a client with a certificate reaches a cluster: the listener, its addresses, and what the client still needs.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
@@ -10,8 +10,11 @@ use crate::cluster::{
     Authorizer, ClientAuth, Cluster, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address, host_port,
     super_users,
 };
-use crate::kubernetes;
+use crate::on_call::date;
+use crate::pki::Certificate;
+use crate::state::has_signers_subject;
 use crate::workloads::ClusterPod;
+use crate::{kubernetes, pki};
 
 /// The first listener that takes certificates from clients.
 pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, ReportedError> {
@@ -101,6 +104,37 @@ impl CertManagerClient<'_> {
     }
 }
 
+const CHANGED_CA: &str = "When the nodes change to a CA with a new key, the client fails until it has new files: \
+    docs/certificates.md#clients-with-files-of-their-own";
+
+/// The lifetime of a Certificate, and a warning if its CA may not last that long. cert-manager lets a leaf outlive its CA.
+pub(crate) fn lifetime_below_ca(wanted: Duration, ca_end: Option<SystemTime>, now: SystemTime) -> (Duration, String) {
+    let Some(end) = ca_end else { return (wanted, format!("\nNo node reports when the CA expires. {CHANGED_CA}")) };
+    let remaining = end.duration_since(now).unwrap_or_default();
+
+    // cert-manager accepts no shorter lifetime than an hour.
+    let hours = remaining.as_secs() / 3600;
+    let lifetime = if hours == 0 { wanted } else { wanted.min(Duration::from_hours(hours)) };
+
+    let note = format!(
+        "\nThe CA expires at {}; by default, cert-manager replaces it after two thirds of its lifetime. {CHANGED_CA}",
+        date(end)
+    );
+    (lifetime, note)
+}
+
+/// Until when the files of a Secret work. `chain` begins with the leaf.
+pub(crate) fn validity_note(chain: &[Certificate], trusted: &[Certificate]) -> String {
+    let Some((leaf, sent)) = chain.split_first() else { return String::new() };
+    let cas = pki::issuers_above(leaf, sent, trusted);
+    let end = cas.iter().map(|ca| ca.not_after()).fold(leaf.not_after(), SystemTime::min);
+
+    // The signer announces its own next CA long before, and a root outlasts the change of an issuer.
+    let may_end_early = matches!(cas[..], [issuer] if !has_signers_subject(issuer));
+    let limit = if may_end_early { format!(" {CHANGED_CA}.") } else { String::new() };
+    format!("The certificate expires at {}.{limit}", date(end))
+}
+
 /// The client's principal, and what it still needs.
 pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str) -> String {
     let principal = format!("User:CN={name}");
@@ -128,6 +162,8 @@ mod tests {
     use super::*;
     use crate::base::HasReason;
     use crate::cluster;
+    use crate::pki::testing;
+    use crate::pki::testing::{days, now};
 
     fn cluster(listener: &str, more: &str) -> Cluster {
         let settings = format!(
@@ -167,5 +203,23 @@ mod tests {
             let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
             assert_eq!((error.reason().name(), error.to_string()), ("ClientCertificatesIgnored", want));
         }
+    }
+
+    #[test]
+    fn certificate_does_not_outlive_its_ca() {
+        let (lifetime, note) = lifetime_below_ca(days(365), Some(now() + days(90)), now());
+        assert_eq!(lifetime, days(90));
+        assert!(note.contains(&date(now() + days(90))), "{note}");
+        assert_eq!(lifetime_below_ca(days(365), Some(now() + days(3650)), now()).0, days(365));
+    }
+
+    #[test]
+    fn only_files_without_a_root_get_a_warning() {
+        let root = testing::root("root");
+        let issuer = root.sign(testing::ca_params("issuer"));
+        let chain = [issuer.sign(testing::leaf_params("shop", &[])).certificate];
+        let trusted = [issuer.certificate, root.certificate];
+        assert!(validity_note(&chain, &trusted[..1]).contains(CHANGED_CA));
+        assert!(!validity_note(&chain, &trusted).contains(CHANGED_CA));
     }
 }

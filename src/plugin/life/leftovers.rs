@@ -166,13 +166,16 @@ impl Leftovers {
             let path = ApiResource::SECRETS.named(namespace, &metadata.name)?;
             self.others.push(Leftover::object("Secret", path, metadata, "an earlier CA of this name, with its key"));
         }
-        let path = ApiResource::SECRETS.named(namespace, &owner.to_string())?;
-        let Some(KeyedObject { metadata, .. }) = api.find(&path).await? else { return Ok(()) };
-        let mut ca = Leftover::object("Secret", path, metadata.clone(), "its CA, with the key");
-        if !metadata.labels.contains_key(COMPONENT) {
-            ca.deletion = LeftoverDeletion::UnwatchedCa { uid: metadata.uid };
+        // The copy comes last, because the signer creates it again while the user's Secret exists.
+        for name in [owner.to_string(), owner.copy_name()] {
+            let path = ApiResource::SECRETS.named(namespace, &name)?;
+            let Some(KeyedObject { metadata, .. }) = api.find(&path).await? else { continue };
+            let mut ca = Leftover::object("Secret", path, metadata.clone(), "its CA, with the key");
+            if !metadata.labels.contains_key(COMPONENT) {
+                ca.deletion = LeftoverDeletion::UnwatchedCa { uid: metadata.uid };
+            }
+            self.others.push(ca);
         }
-        self.others.push(ca);
         Ok(())
     }
 }

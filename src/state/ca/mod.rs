@@ -5,3 +5,6 @@ pub(super) mod object;
 pub(super) mod stages;
 pub(super) mod secret;
 pub(super) mod status;
+pub(super) mod steps;
+pub(super) mod input;
+pub(super) mod import;

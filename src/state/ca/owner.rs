@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::pki::MAX_COMMON_NAME;
+use crate::pki::{Certificate, Fingerprint, MAX_COMMON_NAME};
 
 /// What a CA is for. Printed as the name of its Secret.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +24,13 @@ pub(crate) const CA_NAMESPACE: &str = "kraftlet-ca";
 /// The Secret of the signer's own CA. It is not the name of a cluster's Secret, because those have a dot.
 const SERVING_CA_SECRET: &str = "kraftlet-serving";
 
+const CREATED_SUBJECT: &str = "CN=kraftlet CA ";
+
+/// Whether it has the subject of a CA that a signer creates.
+pub(crate) fn has_signers_subject(ca: &Certificate) -> bool {
+    ca.subject().starts_with(CREATED_SUBJECT)
+}
+
 impl CaOwner {
     pub fn from_secret_name(name: &str) -> Option<Self> {
         if name == SERVING_CA_SECRET {
@@ -31,6 +38,14 @@ impl CaOwner {
         }
         let (namespace, cluster) = name.split_once('.')?;
         Some(Self::Cluster { namespace: namespace.to_owned(), cluster: cluster.to_owned() })
+    }
+
+    /// The signer's Secret, if the one with the owner's name is a user's. It has no dot, so that no release takes it for
+    /// the CA of another cluster.
+    pub fn copy_name(&self) -> String {
+        let name = self.to_string();
+        let digest = Fingerprint::of(name.as_bytes()).to_string();
+        format!("copy-of-{:.128}-{digest:.16}", name.replace('.', "-"))
     }
 
     /// The common name of a new CA. `random_suffix` distinguishes it from the previous one: TLS libraries find the
@@ -43,7 +58,7 @@ impl CaOwner {
 
     /// Whether this is the subject of a CA with the [`Self::common_name`] of another owner.
     pub(crate) fn differs_from_owner_of(&self, subject: &str) -> bool {
-        let parts = subject.strip_prefix("CN=kraftlet CA ").and_then(|rest| rest.split_once(' '));
+        let parts = subject.strip_prefix(CREATED_SUBJECT).and_then(|rest| rest.split_once(' '));
         parts.is_some_and(|(_, suffix)| subject != format!("CN={}", self.common_name(suffix)))
     }
 }

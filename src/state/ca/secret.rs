@@ -7,11 +7,13 @@
 //! | `client-roots.crt` | the CAs above the trust anchors, which only clients get; only with a user's own CA |
 //! | `next.crt`, `next.key` | the CA that will replace it |
 //! | `old.crt`, `old.key` | earlier CAs, until their last leaf has expired |
+//! | `input.crt`, `input-roots.crt` | in a copy of a user's CA: `ca.crt` and `client-roots.crt` after the rotation |
+//! | `retired-cas` | in such a copy: digests of the keys that are no longer trusted, the latest first |
 //! | `earlier-cluster-ids` | the clusters for which the CA has signed before that of [`TENANT`], the latest first |
 //! | `former.crt`, `former.key` | a CA that 0.3.0 has set aside; the signer moves it to a Secret of its own |
 //!
-//! Secrets that the signer creates have the annotation [`CA_ANNOTATION`]. All others are CAs that users provide:
-//! they are used as they are and never written. To replace such a CA, a user keeps both in `ca.crt` for a while.
+//! The Secret of a CA that the signer has created has the annotation [`CA_ANNOTATION`]. A user's Secret is never written:
+//! the stages of its CAs are in a copy, which has `input.crt`. Earlier releases read a copy as a user's Secret.
 //!
 //! | format | [`CA_ANNOTATION`] | label of a user's CA |
 //! |---|---|---|
@@ -30,7 +32,7 @@ use crate::base::{HasReason, Reason, ReportedError, reporting};
 use crate::pki;
 use crate::pki::{Certificate, CertificateAuthority, PrivateKey};
 use crate::state::ca::object::{CaSecret, SecretBytes, SecretMetadata};
-use crate::state::ca::stages::{CaReplacementState, CaReplacementStep, NextCa};
+use crate::state::ca::stages::{CaReplacementState, CaSuccessor, NextCa, extended_leaves_until};
 
 #[derive(Debug)]
 pub struct IssuingCa {
@@ -44,7 +46,11 @@ pub struct IssuingCa {
     pub allowed_names: String,
     /// The value of [`TENANT`]; empty if the annotation is missing.
     pub tenant: String,
-    /// `None` for a user's own CA, which the signer never replaces.
+    /// See [`REVISION`].
+    pub revision: u64,
+    /// The value of [`INPUT_REFUSED`].
+    pub input_refusal: Option<String>,
+    /// `None` for a user's Secret, which has no stages.
     pub replacement_state: Option<CaReplacementState>,
 }
 
@@ -100,9 +106,72 @@ pub(crate) const EARLIER_CLUSTER_IDS: &str = "earlier-cluster-ids";
 /// Set by a person: the Secret of a CA that was set aside, and shall sign again. The signer removes it.
 pub(crate) const RESTORE: &str = "kraftlet.dev/restore";
 
+/// A number that grows when a CA starts to sign or is removed, so that an old backup has a lower one. It is at least the
+/// `not_before` of the oldest trust anchor in seconds, which also orders the Secrets of releases that did not count.
+pub(crate) const REVISION: &str = "kraftlet.dev/ca-revision";
+
+/// Why the signer has not imported the present content of the user's Secret.
+pub(crate) const INPUT_REFUSED: &str = "kraftlet.dev/input-refused";
+
+/// See [`CaSuccessor::Imported`].
+pub(crate) const CLIENTS_UNTIL: &str = "kraftlet.dev/clients-until";
+
+pub(crate) const INPUT_ANCHORS: &str = "input.crt";
+pub(crate) const INPUT_ROOTS: &str = "input-roots.crt";
+
+/// Who gets a leaf.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeafHolder {
+    Node,
+    /// A pod with the sidecar.
+    Application,
+    ClientWithFiles,
+}
+
 pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
+    let ca = signing_ca(secret)?;
+    let certificate = ca.certificate();
+    let annotations = &secret.metadata.annotations;
+    let is_created = annotations.contains_key(CA_ANNOTATION);
+
+    let mut anchors = vec![certificate.clone()];
+    let mut roots = Vec::new();
+    let mut intermediates = Vec::new();
+    if is_created {
+        check_not_copied(secret)?;
+        anchors.extend(next_certificate(secret));
+        anchors.extend(certificates(secret, "old.crt")?);
+    } else {
+        let chain = certificates(secret, "tls.crt")?;
+        let stated = certificates(secret, "ca.crt")?;
+        if !stated.is_empty() {
+            anchors = stated;
+        }
+        let above = Vec::from_iter(chain.iter().skip(1).cloned().chain(certificates(secret, "client-roots.crt")?));
+        roots = pki::with_roots(&anchors, &above).split_off(anchors.len());
+        // Peers have the root as a trust anchor, so it is not sent in the chain. It may be anywhere in the file.
+        if !certificate.is_self_issued() {
+            intermediates.extend(chain.into_iter().filter(|ca| !ca.is_self_issued()));
+        }
+    }
+
+    let has_stages = is_created || is_copy(secret);
+    Ok(IssuingCa {
+        replacement_state: has_stages.then(|| replacement_state(secret, certificate)).transpose()?,
+        revision: revision(secret, &anchors),
+        allowed_names: annotations.get(ALLOWED_NAMES).cloned().unwrap_or_default(),
+        tenant: annotations.get(TENANT).cloned().unwrap_or_default(),
+        input_refusal: annotations.get(INPUT_REFUSED).cloned(),
+        ca,
+        intermediates,
+        anchors,
+        roots,
+    })
+}
+
+fn signing_ca(secret: &CaSecret) -> Result<CertificateAuthority, ReportedError> {
     check_format(secret)?;
-    let SecretMetadata { name, labels, annotations, .. } = &secret.metadata;
+    let SecretMetadata { name, labels, .. } = &secret.metadata;
     // The name of a Secret is not enough.
     if labels.get(COMPONENT).is_none_or(|value| value != COMPONENT_CA) {
         let message =
@@ -111,58 +180,87 @@ pub fn parse_ca_secret(secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
     }
     let missing = |key| ReportedError::new(Reason::CaSecretIncomplete, format!("Secret {name} has no {key}"));
     let key = parse_value(secret, "tls.key", "private key", PrivateKey::from_pem)?.ok_or_else(|| missing("tls.key"))?;
-    let mut chain = certificates(secret, "tls.crt")?.into_iter();
-    let certificate = chain.next().ok_or_else(|| missing("tls.crt"))?;
-    let ca = CertificateAuthority::new(certificate.clone(), key).map_err(|error| {
+    let certificate = certificates(secret, "tls.crt")?.into_iter().next().ok_or_else(|| missing("tls.crt"))?;
+    CertificateAuthority::new(certificate, key).map_err(|error| {
         ReportedError::new(error.reason(), format!("Secret {name} does not contain a usable CA")).with_source(&error)
-    })?;
-    let allowed_names = annotations.get(ALLOWED_NAMES).cloned().unwrap_or_default();
-    let tenant = annotations.get(TENANT).cloned().unwrap_or_default();
-    let Some(original) = annotations.get(CA_ANNOTATION) else {
-        let mut anchors = certificates(secret, "ca.crt")?;
-        if anchors.is_empty() {
-            anchors.push(certificate.clone());
-        }
-        let candidates: Vec<Certificate> = chain.clone().chain(certificates(secret, "client-roots.crt")?).collect();
-        let roots = pki::with_roots(&anchors, &candidates).split_off(anchors.len());
-        let mut intermediates = Vec::new();
-        // Peers have the root as a trust anchor, so it is not sent in the chain. It may be anywhere in the file.
-        if !certificate.is_self_issued() {
-            intermediates.push(certificate);
-            intermediates.extend(chain.filter(|above| !above.is_self_issued()));
-        }
-        return Ok(IssuingCa { ca, intermediates, anchors, roots, allowed_names, tenant, replacement_state: None });
-    };
-    // With a copied CA, a certificate for one cluster would be accepted by another.
-    if original != name && original != CREATED_IN_FORMAT_1 {
+    })
+}
+
+/// With a copied CA, a certificate for one cluster would be accepted by another.
+fn check_not_copied(secret: &CaSecret) -> Result<(), ReportedError> {
+    let name = &secret.metadata.name;
+    if let Some(original) = secret.metadata.annotations.get(CA_ANNOTATION)
+        && original != name
+        && original != CREATED_IN_FORMAT_1
+    {
         let message = format!(
             "Secret {name} is a copy of {original}, which the signer created for another cluster; to use it as your \
              own CA, remove the annotation {CA_ANNOTATION}"
         );
         return Err(ReportedError::new(Reason::CaSecretCopied, message));
     }
-    let next = next_certificate(secret);
-    let old = certificates(secret, "old.crt")?;
+    Ok(())
+}
+
+fn replacement_state(secret: &CaSecret, signing: &Certificate) -> Result<CaReplacementState, ReportedError> {
+    let end = Some(signing.not_after());
     let trusted_since = time_annotation(secret, NEXT_TRUSTED_SINCE, None);
     let old_until = time_annotation(secret, OLD_UNTIL, None);
-    let state = CaReplacementState {
-        signing: certificate.validity(),
-        leaves_until: time_annotation(secret, LEAVES_UNTIL, Some(certificate.not_after())),
-        next: next.as_ref().map(|next| NextCa { validity: next.validity(), trusted_since }),
-        // If the annotation is missing, they stay until they expire.
-        old_until: old.iter().map(Certificate::not_after).max().map(|end| old_until.unwrap_or(end)),
-        is_requested: annotations.contains_key(ROTATE),
+    let successor = if is_copy(secret) {
+        CaSuccessor::Imported { clients_until: time_annotation(secret, CLIENTS_UNTIL, end) }
+    } else {
+        CaSuccessor::Created
     };
-    let anchors = [certificate].into_iter().chain(next).chain(old).collect();
-    Ok(IssuingCa {
-        ca,
-        intermediates: Vec::new(),
-        anchors,
-        roots: Vec::new(),
-        allowed_names,
-        tenant,
-        replacement_state: Some(state),
+
+    Ok(CaReplacementState {
+        signing: signing.validity(),
+        leaves_until: time_annotation(secret, LEAVES_UNTIL, end),
+        next: next_certificate(secret).map(|next| NextCa { validity: next.validity(), trusted_since }),
+        // If the annotation is missing, they stay until they expire.
+        old_until: old_anchors(secret)?.iter().map(Certificate::not_after).max().map(|end| old_until.unwrap_or(end)),
+        is_requested: !is_copy(secret) && secret.metadata.annotations.contains_key(ROTATE),
+        successor,
     })
+}
+
+fn revision(secret: &CaSecret, anchors: &[Certificate]) -> u64 {
+    let counted = secret.metadata.annotations.get(REVISION).and_then(|text| text.parse().ok());
+    let oldest = anchors.iter().map(Certificate::not_before).min();
+    counted.max(oldest.map(revision_at)).unwrap_or_default()
+}
+
+pub(crate) fn revision_at(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+/// Marks the Secret as later than all with this revision.
+pub(crate) fn with_revision_after(mut secret: CaSecret, earlier: u64) -> CaSecret {
+    secret.metadata.annotations.insert(REVISION.to_owned(), earlier.saturating_add(1).to_string());
+    secret
+}
+
+/// Whether it has the stages of a user's CAs.
+pub(crate) fn is_copy(secret: &CaSecret) -> bool {
+    secret.data.contains_key(INPUT_ANCHORS) && !secret.metadata.annotations.contains_key(CA_ANNOTATION)
+}
+
+/// The trust anchors that the last step of a rotation removes. A copy removes none before its next CA signs.
+pub(crate) fn old_anchors(secret: &CaSecret) -> Result<Vec<Certificate>, ReportedError> {
+    if !is_copy(secret) {
+        return certificates(secret, "old.crt");
+    }
+    if secret.data.contains_key("next.crt") {
+        return Ok(Vec::new());
+    }
+
+    let wanted = certificates(secret, INPUT_ANCHORS)?;
+    let mut old = certificates(secret, "ca.crt")?;
+    old.retain(|anchor| !wanted.contains(anchor));
+    Ok(old)
+}
+
+pub(crate) fn split_allowed_names(text: &str) -> impl Iterator<Item = &str> {
+    text.split([',', ' ', '\n', '\t']).filter(|entry| !entry.is_empty())
 }
 
 /// The ids of the clusters for which the CA has signed, the latest first. Empty if no tenant is recorded.
@@ -219,88 +317,16 @@ pub(crate) fn with_first_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> 
     in_current_format(secret)
 }
 
-/// The Secret after a step of a rotation.
-pub fn after_step<E>(
-    secret: CaSecret,
-    state: &CaReplacementState,
-    step: CaReplacementStep,
-    new_ca: impl FnOnce() -> Result<CertificateAuthority, E>,
-    now: SystemTime,
-) -> Result<CaSecret, E> {
-    Ok(match step {
-        CaReplacementStep::CreateNext => with_next_ca(secret, &new_ca()?),
-        CaReplacementStep::Publish => with_time(secret, NEXT_TRUSTED_SINCE, now),
-        CaReplacementStep::SignWithNext => {
-            // Two readings of the clock must agree that a CA has expired.
-            let secret = without_cas_ended_by(secret, now.min(state.signing.not_before));
-            with_next_ca_signing(secret, state, now)
-        }
-        CaReplacementStep::RemoveOld => without_old_cas(secret),
-        CaReplacementStep::Wait => secret,
-    })
-}
-
-/// All earlier CAs share one end. If rotations follow each other faster than leaves expire, it is never reached.
-fn without_cas_ended_by(mut secret: CaSecret, at: SystemTime) -> CaSecret {
-    let old = certificates(&secret, "old.crt").unwrap_or_default();
-    let (ended, kept): (Vec<_>, Vec<_>) = old.iter().partition(|ca| ca.not_after() < at);
-    if ended.is_empty() {
-        return secret;
+pub(crate) fn put_certificates(secret: &mut CaSecret, key: &str, certificates: &[Certificate]) {
+    if certificates.is_empty() {
+        secret.data.remove(key);
+    } else {
+        let pem = String::from_iter(certificates.iter().map(pki::certificate_pem));
+        secret.data.insert(key.to_owned(), SecretBytes::new(pem));
     }
-    secret
-        .data
-        .insert("old.crt".to_owned(), SecretBytes::new(String::from_iter(kept.into_iter().map(pki::certificate_pem))));
-    if let Some(keys) = secret.data.get_mut("old.key")
-        && let Ok(text) = str::from_utf8(keys.expose())
-    {
-        let mut blocks = Vec::from_iter(text.split_inclusive("-----END PRIVATE KEY-----\n"));
-        blocks.retain(|pem| {
-            !PrivateKey::from_pem(pem.as_bytes()).is_ok_and(|key| ended.iter().any(|ca| key.matches(ca)))
-        });
-        *keys = SecretBytes::new(blocks.concat());
-    }
-    secret
 }
 
-pub(crate) fn with_next_ca(mut secret: CaSecret, ca: &CertificateAuthority) -> CaSecret {
-    secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
-    put_ca(&mut secret, "next", ca);
-    secret
-}
-
-pub(crate) fn without_next_ca(mut secret: CaSecret) -> CaSecret {
-    secret.data.remove("next.crt");
-    secret.data.remove("next.key");
-    secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
-    secret
-}
-
-/// Lets the next CA sign. The current one stays trusted, and keeps its key, until its last leaf has expired.
-pub(crate) fn with_next_ca_signing(mut secret: CaSecret, state: &CaReplacementState, now: SystemTime) -> CaSecret {
-    for (from, to) in [("tls.crt", "old.crt"), ("tls.key", "old.key")] {
-        let current = secret.data.remove(from).unwrap_or_default();
-        let earlier = secret.data.remove(to).unwrap_or_default();
-        secret.data.insert(to.to_owned(), SecretBytes::new([current.expose(), earlier.expose()].concat()));
-    }
-    for (from, to) in [("next.crt", "tls.crt"), ("next.key", "tls.key")] {
-        if let Some(value) = secret.data.remove(from) {
-            secret.data.insert(to.to_owned(), value);
-        }
-    }
-    secret.metadata.annotations.remove(NEXT_TRUSTED_SINCE);
-    secret.metadata.annotations.remove(LEAVES_UNTIL);
-    secret.metadata.annotations.remove(ROTATE);
-    with_time(secret, OLD_UNTIL, state.leaves_until.max(state.old_until).unwrap_or(now))
-}
-
-pub(crate) fn without_old_cas(mut secret: CaSecret) -> CaSecret {
-    secret.data.remove("old.crt");
-    secret.data.remove("old.key");
-    secret.metadata.annotations.remove(OLD_UNTIL);
-    secret
-}
-
-fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
+pub(crate) fn put_ca(secret: &mut CaSecret, name: &str, ca: &CertificateAuthority) {
     secret.data.insert(format!("{name}.crt"), SecretBytes::new(pki::certificate_pem(ca.certificate())));
     let mut key = pki::keystore_pem(ca.key(), []);
     secret.data.insert(format!("{name}.key"), SecretBytes::new(std::mem::take(&mut *key)));
@@ -314,14 +340,14 @@ pub fn with_time(mut secret: CaSecret, annotation: &str, at: SystemTime) -> CaSe
 }
 
 /// `fallback` replaces a value that is not a timestamp. An error would stop the renewals of the whole cluster.
-fn time_annotation(secret: &CaSecret, annotation: &str, fallback: Option<SystemTime>) -> Option<SystemTime> {
+pub(crate) fn time_annotation(secret: &CaSecret, annotation: &str, fallback: Option<SystemTime>) -> Option<SystemTime> {
     let text = secret.metadata.annotations.get(annotation)?;
     text.parse::<Timestamp>().map(SystemTime::from).ok().or(fallback)
 }
 
 /// The certificate of the next CA. `None` if it could not sign, because its key is missing or belongs to another
 /// certificate: then another CA is created in its place.
-fn next_certificate(secret: &CaSecret) -> Option<Certificate> {
+pub(crate) fn next_certificate(secret: &CaSecret) -> Option<Certificate> {
     let certificate = certificates(secret, "next.crt").ok()?.into_iter().next()?;
     let key = PrivateKey::from_pem(secret.data.get("next.key")?.expose()).ok()?;
     CertificateAuthority::new(certificate.clone(), key).is_ok().then_some(certificate)
@@ -342,9 +368,42 @@ fn parse_value<T>(
 }
 
 impl IssuingCa {
-    /// The signer records stages only for CAs that it has created.
     pub fn origin(&self) -> CaOrigin {
-        if self.replacement_state.is_some() { CaOrigin::OfOneCluster } else { CaOrigin::Brought }
+        match self.replacement_state.map(|state| state.successor) {
+            Some(CaSuccessor::Created) => CaOrigin::OfOneCluster,
+            Some(CaSuccessor::Imported { .. }) | None => CaOrigin::Brought,
+        }
+    }
+
+    pub(crate) fn is_anchored_in(&self, anchors: &[Certificate]) -> bool {
+        pki::is_anchored(self.ca.certificate(), &self.intermediates, anchors)
+    }
+
+    /// The annotations to write before a leaf with this lifetime is issued.
+    pub fn unrecorded_ends(
+        &self,
+        holder: LeafHolder,
+        life: Duration,
+        now: SystemTime,
+    ) -> Vec<(&'static str, SystemTime)> {
+        let Some(state) = self.replacement_state else { return Vec::new() };
+        let end = now.checked_add(life).unwrap_or(now).min(state.signing.not_after);
+        let mut recorded = vec![(LEAVES_UNTIL, state.leaves_until)];
+
+        let needs_next_ca = match holder {
+            LeafHolder::Node => false,
+            LeafHolder::Application => !life.is_zero(),
+            LeafHolder::ClientWithFiles => self.roots.is_empty(),
+        };
+        if let CaSuccessor::Imported { clients_until } = state.successor
+            && state.next.is_none()
+            && needs_next_ca
+        {
+            recorded.push((CLIENTS_UNTIL, clients_until));
+        }
+
+        let extended = |leaves_until| extended_leaves_until(&CaReplacementState { leaves_until, ..state }, end, now);
+        recorded.into_iter().filter_map(|(annotation, until)| Some((annotation, extended(until)?))).collect()
     }
 
     /// The uid of the namespace for which the CA signs, if that is recorded.
@@ -369,22 +428,8 @@ impl IssuingCa {
 mod tests {
     use super::*;
     use crate::base::HasReason;
-    use crate::pki::{CertificateSerial, KeyAlgorithm, generate_key, testing};
-
-    fn ca(number: u8) -> CertificateAuthority {
-        let key = generate_key(KeyAlgorithm::default()).unwrap();
-        let serial = CertificateSerial::from_random([number; 16]);
-        CertificateAuthority::self_signed(&format!("CA {number}"), key, serial, testing::days(90), testing::now())
-            .unwrap()
-    }
-
-    fn replacement_state(secret: &CaSecret) -> CaReplacementState {
-        parse_ca_secret(secret).unwrap().replacement_state.unwrap()
-    }
-
-    fn subjects(secret: &CaSecret) -> Vec<String> {
-        parse_ca_secret(secret).unwrap().anchors.iter().map(|one| one.subject().to_owned()).collect()
-    }
+    use crate::pki::testing;
+    use crate::state::testing::ca;
 
     #[test]
     fn a_copied_ca_is_refused() {
@@ -414,36 +459,6 @@ mod tests {
             secret.data.clear();
             assert_eq!(parse_ca_secret(&secret).unwrap_err().reason(), Reason::CaSecretFormatUnsupported, "{format}");
         }
-    }
-
-    #[test]
-    fn every_stage_is_stored_in_the_secret() {
-        let now = testing::now();
-        let later = now + Duration::from_secs(1000);
-        let first = new_ca_secret("kraftlet-system", "prod.events", &ca(1));
-        assert_eq!(subjects(&first), ["CN=CA 1"]);
-        let both = with_next_ca(with_time(first, LEAVES_UNTIL, later), &ca(2));
-        let state = parse_ca_secret(&both).unwrap().replacement_state.unwrap();
-        assert_eq!((state.leaves_until, state.next.unwrap().trusted_since), (Some(later), None));
-        let both = with_time(both, NEXT_TRUSTED_SINCE, now);
-        let state = parse_ca_secret(&both).unwrap().replacement_state.unwrap();
-        assert_eq!(state.next.unwrap().trusted_since, Some(now));
-        assert_eq!(subjects(&both), ["CN=CA 1", "CN=CA 2"]);
-        let mut both = both;
-        both.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), ".example.com".to_owned());
-        let first_key = both.data["tls.key"].clone();
-        // As the API server returns it.
-        let text = serde_json::to_string(&with_next_ca_signing(both, &state, now)).unwrap();
-        let new: CaSecret = serde_json::from_str(&text).unwrap();
-        assert_eq!(subjects(&new), ["CN=CA 2", "CN=CA 1"]);
-        let state = parse_ca_secret(&new).unwrap().replacement_state.unwrap();
-        assert_eq!((state.leaves_until, state.next, state.old_until), (None, None, Some(later)));
-        assert_eq!(new.data["old.key"], first_key);
-        let last = without_old_cas(new);
-        assert!(last.data.keys().eq(["tls.crt", "tls.key"]));
-        assert_eq!(subjects(&last), ["CN=CA 2"]);
-        assert_eq!(parse_ca_secret(&last).unwrap().replacement_state.unwrap().old_until, None);
-        assert_eq!(parse_ca_secret(&last).unwrap().allowed_names, ".example.com");
     }
 
     #[test]
@@ -484,33 +499,5 @@ mod tests {
             "CaKeyMismatch",
             "Secret prod.events does not contain a usable CA",
         );
-    }
-
-    #[test]
-    fn a_changed_annotation_does_not_block_the_ca() {
-        let first = with_next_ca(new_ca_secret("s", "prod.events", &ca(1)), &ca(2));
-        let state = replacement_state(&first);
-        let mut secret = with_next_ca(with_next_ca_signing(first, &state, testing::now()), &ca(3));
-        for annotation in [LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL] {
-            secret.metadata.annotations.insert(annotation.to_owned(), "soon".to_owned());
-        }
-        let state = replacement_state(&secret);
-        let end = Some(ca(1).certificate().not_after());
-        assert_eq!((state.leaves_until, state.old_until, state.next.unwrap().trusted_since), (end, end, None));
-    }
-
-    #[test]
-    fn a_next_ca_that_cannot_sign_is_ignored() {
-        let both = with_next_ca(new_ca_secret("s", "prod.events", &ca(1)), &ca(2));
-        let check = |key: &str, value: &SecretBytes, want: &[&str]| {
-            let mut secret = both.clone();
-            secret.data.insert(key.to_owned(), value.clone());
-            assert_eq!(subjects(&secret), want, "{key}");
-            assert_eq!(replacement_state(&secret).next.is_some(), want.len() == 2, "{key}");
-        };
-        check("next.key", &both.data["next.key"], &["CN=CA 1", "CN=CA 2"]);
-        check("next.key", &both.data["tls.key"], &["CN=CA 1"]);
-        check("next.key", &SecretBytes::new(""), &["CN=CA 1"]);
-        check("next.crt", &SecretBytes::new("x"), &["CN=CA 1"]);
     }
 }

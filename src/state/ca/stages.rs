@@ -10,6 +10,8 @@
 //! | two | both | the old one | after [`TrustFirst`], in which every pod fetches the trust anchors many times |
 //! | two | both | the new one | when the last leaf of the old one has expired |
 //!
+//! A user's CA has the same stages. But the next one is imported, and its age starts no rotation.
+//!
 //! The stage is stored in the CA's Secret and nowhere else, so a new leader continues where the last one stopped.
 
 use std::time::{Duration, SystemTime};
@@ -26,6 +28,17 @@ pub struct CaReplacementState {
     pub old_until: Option<SystemTime>,
     /// Whether a person has requested the next CA before the renew point.
     pub is_requested: bool,
+    pub successor: CaSuccessor,
+}
+
+/// Where the next CA comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CaSuccessor {
+    Created,
+    /// From a user's Secret. By `clients_until`, each client that needs the next CA has had to load new files.
+    Imported {
+        clients_until: Option<SystemTime>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +89,15 @@ impl TrustFirst {
 impl CaReplacementSchedule {
     /// When the next CA signs, if it is trusted from `since` on.
     pub(crate) fn next_signs_at(&self, state: &CaReplacementState, since: SystemTime) -> SystemTime {
+        if let CaSuccessor::Imported { clients_until } = state.successor {
+            let for_clients = clients_until.and_then(|until| until.duration_since(since).ok()).unwrap_or_default();
+            let wait = match self.trusted_first {
+                TrustFirst::AtLeast(time) => time.max(for_clients.min(MAX_NOTICE)),
+                TrustFirst::Exactly(time) => time,
+            };
+            return since + wait.min(state.signing.remaining(since) / 2);
+        }
+
         let wait = match self.trusted_first {
             TrustFirst::AtLeast(time) if !state.is_requested => {
                 // The other half remains for the renewal of all leaves, and as a pause before the next rotation.
@@ -97,21 +119,22 @@ pub fn next_ca_step(
     let later = |at: SystemTime, by: Duration| at.checked_add(by).unwrap_or(at);
     // It was created while the clock was ahead, and no peer accepts its leaves yet.
     let is_from_future = |ca: Validity| later(now, MAX_CLOCK_SKEW) < ca.not_before;
-    if is_from_future(state.next.map_or(state.signing, |next| next.validity)) {
+    let is_due = state.is_requested || schedule.renew_point.latest_renewal(state.signing) <= now;
+    let needs_next = match state.next {
+        Some(next) => is_from_future(next.validity),
+        None => is_due || is_from_future(state.signing),
+    };
+    if needs_next && state.successor == CaSuccessor::Created {
         return CaReplacementStep::CreateNext;
     }
-    let (change, at) = match state.next {
-        None if state.is_requested => return CaReplacementStep::CreateNext,
-        None => (CaReplacementStep::CreateNext, schedule.renew_point.latest_renewal(state.signing)),
-        Some(NextCa { trusted_since: None, .. }) => return CaReplacementStep::Publish,
-        Some(_) if is_from_future(state.signing) => return CaReplacementStep::SignWithNext,
-        Some(NextCa { trusted_since: Some(since), .. }) => {
-            (CaReplacementStep::SignWithNext, schedule.next_signs_at(state, since))
+
+    if let Some(next) = state.next {
+        let Some(since) = next.trusted_since else { return CaReplacementStep::Publish };
+        if is_from_future(state.signing) || schedule.next_signs_at(state, since) <= now {
+            return CaReplacementStep::SignWithNext;
         }
-    };
-    if at <= now {
-        return change;
     }
+
     let has_old_expired = state.old_until.is_some_and(|until| later(until, MAX_CLOCK_SKEW) <= now);
     if has_old_expired { CaReplacementStep::RemoveOld } else { CaReplacementStep::Wait }
 }
@@ -119,6 +142,9 @@ pub fn next_ca_step(
 /// Whether the current CA was not valid when the next one was created, or has long expired. The next one then signs at
 /// once, although the cause may be a wrong clock.
 pub(crate) fn is_abrupt(state: &CaReplacementState, now: SystemTime) -> bool {
+    if state.successor != CaSuccessor::Created {
+        return false;
+    }
     if now.duration_since(state.signing.not_after).is_ok_and(|late| late > MAX_CLOCK_SKEW) {
         return true;
     }
@@ -130,7 +156,11 @@ pub(crate) fn is_abrupt(state: &CaReplacementState, now: SystemTime) -> bool {
 ///
 /// Each change is a write to the API server, so the new value is later by half of the leaf's lifetime, and by at most
 /// a day.
-pub fn extended_leaves_until(state: &CaReplacementState, not_after: SystemTime, now: SystemTime) -> Option<SystemTime> {
+pub(super) fn extended_leaves_until(
+    state: &CaReplacementState,
+    not_after: SystemTime,
+    now: SystemTime,
+) -> Option<SystemTime> {
     if state.leaves_until.is_some_and(|stored| not_after <= stored) {
         return None;
     }
@@ -183,6 +213,7 @@ mod tests {
                 next: None,
                 old_until: None,
                 is_requested: false,
+                successor: CaSuccessor::Created,
             };
             let mut world = Self {
                 now,
@@ -238,6 +269,7 @@ mod tests {
                     self.signing = self.next.take().unwrap();
                     self.state = CaReplacementState {
                         is_requested: false,
+                        successor: CaSuccessor::Created,
                         signing: next.validity,
                         leaves_until: None,
                         next: None,
@@ -303,6 +335,18 @@ mod tests {
     }
 
     #[test]
+    fn imported_ca_waits_for_clients_but_leaves_time_to_renew() {
+        let schedule = CaReplacementSchedule { trusted_first: TrustFirst::AtLeast(24 * HOUR), ..schedule() };
+        let at = |day: u64| testing::now() + testing::days(day);
+        for (clients_until, want) in [(None, 61), (Some(at(67)), 67), (Some(at(90)), 75)] {
+            let state =
+                CaReplacementState { successor: CaSuccessor::Imported { clients_until }, ..World::begin(0).state };
+            assert_eq!(schedule.next_signs_at(&state, at(60)), at(want));
+            assert_eq!(next_ca_step(&state, &schedule, at(89)), CaReplacementStep::Wait);
+        }
+    }
+
+    #[test]
     fn stages_follow_in_order() {
         let now = testing::now();
         let at = |days: u64| now + testing::days(days);
@@ -312,6 +356,7 @@ mod tests {
             next: None,
             old_until: None,
             is_requested: false,
+            successor: CaSuccessor::Created,
         };
         let check = |state: &CaReplacementState, at, want| assert_eq!(next_ca_step(state, &schedule(), at), want);
         let second = Duration::from_secs(1);
@@ -340,6 +385,7 @@ mod tests {
             next: None,
             old_until: Some(at(60)),
             is_requested: false,
+            successor: CaSuccessor::Created,
         };
         check(&both, at(60) + MAX_CLOCK_SKEW - second, CaReplacementStep::Wait);
         check(&both, at(60) + MAX_CLOCK_SKEW, CaReplacementStep::RemoveOld);

@@ -20,6 +20,11 @@ pub struct PublishedCaStatus {
     pub conditions: Vec<HealthCondition>,
 }
 
+/// The key of the CA's latest revision, beside the trust anchors and in `kraftlet-state`.
+pub(crate) fn ca_revision_key(cluster: &str) -> String {
+    format!("{cluster}.ca-revision")
+}
+
 impl PublishedCaStatus {
     /// Its key in the policy.
     pub const KEY: &str = "caStatus";

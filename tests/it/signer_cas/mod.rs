@@ -3,6 +3,8 @@
 mod format;
 mod loss;
 mod migration;
+mod old_backup;
+mod own;
 mod removal;
 mod status;
 mod tenant;
@@ -14,6 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use kraftlet::certificates::CertificateBundle;
 use kraftlet::pki;
 use kraftlet::pki::Certificate;
+use kraftlet::state::CaOwner;
 use serde_json::{Value, json};
 
 use crate::support::signer_bench::{SERVING, SignerTestBench, TRUST, create_user_ca};
@@ -119,4 +122,35 @@ fn assert_refused(bench: &SignerTestBench, reason: &str) -> String {
     let error = bench.fetch_error();
     assert!(error.ends_with(&format!("[{reason}]")), "{error}");
     error
+}
+
+fn annotate(bench: &SignerTestBench, path: &str, name: &str, value: &str) {
+    bench.objects.edit(path, |secret| secret["metadata"]["annotations"][name] = json!(value));
+}
+
+/// Ends the stage that has this annotation, as `rotate-ca` does.
+fn end_stage(bench: &SignerTestBench, path: &str, annotation: &str) {
+    let is_running =
+        || bench.objects.get(path).is_some_and(|secret| secret["metadata"]["annotations"][annotation].is_string());
+    wait_for(annotation, || is_running().then_some(()));
+    annotate(bench, path, annotation, "2000-01-01T00:00:00Z");
+    wait_for("the end of the stage", || (!is_running()).then_some(()));
+}
+
+pub(crate) fn copy_path(secret: &str) -> String {
+    secret.replace("prod.events", &CaOwner::from_secret_name("prod.events").unwrap().copy_name())
+}
+
+pub(crate) fn complete_rotation(bench: &SignerTestBench, path: &str) {
+    end_stage(bench, path, "kraftlet.dev/next-trusted-since");
+    end_stage(bench, path, "kraftlet.dev/old-until");
+}
+
+/// Does what the `kubectl annotate` in a refusal does.
+fn confirm(bench: &SignerTestBench, refusal: &str) {
+    let command = refusal.split('`').nth(1).unwrap();
+    let (secret, annotation) =
+        command.strip_prefix("kubectl annotate secret ").unwrap().split_once(" -n cas --overwrite ").unwrap();
+    let (name, value) = annotation.split_once('=').unwrap();
+    annotate(bench, &SECRET.replace("prod.events", secret), name, value);
 }

@@ -83,6 +83,16 @@ struct RotationSimulation {
     nodes: Vec<RotatingNode>,
     random: SeededRandom,
     log: Vec<(usize, RotationEvent)>,
+    /// A new pod has only the new CA, so handshakes fail for a while.
+    is_healing: bool,
+    /// For a negative control.
+    omitted: Option<HealingRule>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HealingRule {
+    AskSource,
+    NoticeLockedOutPeer,
 }
 
 impl SimulatedCa {
@@ -159,7 +169,14 @@ impl RotatingNode {
 impl RotationSimulation {
     fn new(seed: u64, size: usize, reload: ReloadSetting) -> Self {
         let nodes = vec![RotatingNode::new(SimulatedCa::Old); size];
-        Self { reload, nodes, random: SeededRandom::new(seed, size as u64), log: Vec::new() }
+        Self {
+            reload,
+            nodes,
+            random: SeededRandom::new(seed, size as u64),
+            log: Vec::new(),
+            is_healing: false,
+            omitted: None,
+        }
     }
 
     fn random_node(&mut self) -> usize {
@@ -168,6 +185,12 @@ impl RotationSimulation {
 
     /// Checks that the handshake between any two running nodes succeeds, in both directions.
     fn check_handshakes(&self) {
+        if let Some((a, b)) = self.failing_handshake().filter(|_| !self.is_healing) {
+            panic!("node {a} cannot talk to node {b}\n{}", self.describe());
+        }
+    }
+
+    fn failing_handshake(&self) -> Option<(usize, usize)> {
         for (a, client) in self.nodes.iter().enumerate() {
             for (b, server) in self.nodes.iter().enumerate() {
                 if a == b || client.kafka == SimulatedKafka::Down || server.kafka == SimulatedKafka::Down {
@@ -177,10 +200,25 @@ impl RotationSimulation {
                 let engine = self.reload == ReloadSetting::Engine;
                 let ours = if engine { &client.disk } else { &client.raft_client };
                 let theirs = if engine { &server.disk } else { &server.listeners };
-                let good = ours.trusts(theirs.leaf) && theirs.trusts(ours.leaf);
-                assert!(good, "node {a} cannot talk to node {b}\n{}", self.describe());
+                if !ours.trusts(theirs.leaf) || !theirs.trusts(ours.leaf) {
+                    return Some((a, b));
+                }
             }
         }
+        None
+    }
+
+    /// The source has the new CA, and tells no agent unasked. Returns whether the running nodes come to trust each other.
+    fn heal(&mut self) -> bool {
+        for _ in 0..2000 {
+            let node = self.random_node();
+            let has_noticed = self.nodes[node].agent.is_some() && self.failing_handshake().is_some();
+            if has_noticed && self.omitted != Some(HealingRule::AskSource) {
+                self.nodes[node].source = SimulatedCa::New;
+            }
+            self.step_agent(node);
+        }
+        self.failing_handshake().is_none()
     }
 
     fn describe(&self) -> String {
@@ -241,6 +279,9 @@ impl RotationSimulation {
                 accepts_leaf: accepted,
                 presented_leaves: if reached { vec![one.issuers(other.listeners.leaf)] } else { Vec::new() },
             });
+        }
+        if self.omitted == Some(HealingRule::NoticeLockedOutPeer) {
+            peers.iter_mut().flat_map(|peer| &mut peer.report).for_each(|report| report.installed.clear());
         }
         peers
     }
@@ -457,4 +498,25 @@ fn ca_rotation_waits_for_an_unreachable_peer_by_name() {
         assert_eq!(waits.keys().copied().collect::<Vec<_>>(), [true], "{waits:?}");
         world.run_to_end(SimulatedCa::New);
     });
+}
+
+#[test]
+fn new_pod_with_a_new_ca_is_taken_in_while_a_node_is_down() {
+    for seed in seeds() {
+        for omitted in [None, Some(HealingRule::AskSource), Some(HealingRule::NoticeLockedOutPeer)] {
+            let mut world = RotationSimulation {
+                is_healing: true,
+                omitted,
+                ..RotationSimulation::new(seed, 5, ReloadSetting::Engine)
+            };
+            world.toggle_kafka(4);
+            world.kill_agent(4);
+            world.nodes[0] = RotatingNode::new(SimulatedCa::New);
+            assert_eq!(world.heal(), omitted.is_none(), "without {omitted:?}\n{}", world.describe());
+
+            world.toggle_kafka(4);
+            world.start_agent(4);
+            assert_eq!(world.heal(), omitted != Some(HealingRule::AskSource), "{}", world.describe());
+        }
+    }
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use kraftlet::certificates::{CaLocation, LeafIssuance};
+use kraftlet::state::CaOrigin;
 
 use super::node::{AgentSurroundings, NODES, SimulatedAgent};
 use super::source::{SimulatedSource, SourcePlan};
@@ -18,6 +20,8 @@ pub(super) struct ClusterPlan {
     pub is_mounted: bool,
     /// From this day on, the source issues nothing.
     pub source_ends_on: u32,
+    /// Whether an agent asks its source when it meets an unknown CA at a peer.
+    pub heals: bool,
     /// `None` for a cluster that must have no outage.
     pub alert: Option<ExpectedAlert>,
 }
@@ -47,6 +51,9 @@ pub(super) const SIGNER_POD: &str = "signer";
 const PODS: [&str; NODES] = ["kafka-0", "kafka-1"];
 const LEAF_DAYS: u32 = 90;
 
+/// Fetch and trust, see that the peers trust, install.
+const HEALING_ROUNDS: u64 = 3;
+
 impl ClusterPlan {
     pub(super) fn new(
         name: &'static str,
@@ -54,7 +61,15 @@ impl ClusterPlan {
         location: CaLocation,
         alert: Option<ExpectedAlert>,
     ) -> Self {
-        Self { name, source, location, is_mounted: location == CaLocation::Files, source_ends_on: u32::MAX, alert }
+        Self {
+            name,
+            source,
+            location,
+            is_mounted: location == CaLocation::Files,
+            source_ends_on: u32::MAX,
+            heals: true,
+            alert,
+        }
     }
 }
 
@@ -83,7 +98,8 @@ impl ClusterHistory {
         let mut copied_truststore = source.issuer.anchors.clone();
         for today in 0..self.days {
             source.maintain(day(today));
-            if source.issuer.replacement_state.is_some() && !copied_truststore.contains(source.issuer.ca.certificate())
+            if source.issuer.origin() == CaOrigin::OfOneCluster
+                && !copied_truststore.contains(source.issuer.ca.certificate())
             {
                 // Any node can present a leaf of the next CA now. The client is repaired, and gets a new certificate.
                 self.outages.push(today);
@@ -100,7 +116,15 @@ impl ClusterHistory {
                 files = source.issue("node", LEAF_DAYS, day(today)).unwrap_or(files);
             }
             let is_source_down = random.happens_per_mille(30);
-            let source_anchors = &source.issuer.anchors.clone();
+            if plan.alert.is_none() && !is_source_down && random.happens_per_mille(50) {
+                let first =
+                    if plan.is_mounted { files.clone() } else { source.issue("node", LEAF_DAYS, day(today)).unwrap() };
+                agents[0] = SimulatedAgent::new(&cluster_id, 0, issuance, first);
+            }
+
+            let published =
+                if plan.is_mounted { files.bundle.anchors().to_vec() } else { source.issuer.anchors.clone() };
+            let source_anchors = (plan.location != CaLocation::CertManager).then_some(published.as_slice());
             let fetch = &mut |now| {
                 if plan.is_mounted {
                     return Some(files.clone());
@@ -111,6 +135,17 @@ impl ClusterHistory {
                 }
                 source.issue("node", LEAF_DAYS, now).ok()
             };
+            for minute in 0..HEALING_ROUNDS {
+                if !plan.heals || !agents.iter().any(|agent| agents.iter().any(|peer| agent.doubts(peer))) {
+                    break;
+                }
+                let peers = &Vec::from_iter(agents.iter().map(SimulatedAgent::as_peer));
+                let mut world = AgentSurroundings { fetch, source_anchors, peers };
+                agents
+                    .iter_mut()
+                    .for_each(|agent| agent.ask_source(&mut world, day(today) + Duration::from_mins(minute)));
+            }
+
             let peers = &Vec::from_iter(agents.iter().map(SimulatedAgent::as_peer));
             let mut world = AgentSurroundings { fetch, source_anchors, peers };
             agents.iter_mut().for_each(|agent| agent.run_day(today, has_new_files, &mut world));
@@ -118,7 +153,8 @@ impl ClusterHistory {
         // The alerts of the last days may announce a change of the CA that comes after them.
         for today in self.days..self.days + YEAR {
             source.maintain(day(today));
-            if source.issuer.replacement_state.is_some() && !copied_truststore.contains(source.issuer.ca.certificate())
+            if source.issuer.origin() == CaOrigin::OfOneCluster
+                && !copied_truststore.contains(source.issuer.ca.certificate())
             {
                 return self.outages.push(today);
             }

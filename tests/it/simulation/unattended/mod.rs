@@ -72,6 +72,8 @@ fn plans(seed: u64) -> Vec<ClusterPlan> {
         },
         plan("cert-manager-short", external(long, 146), CaLocation::CertManager, Some(in_proportion)),
         plan("cert-manager-renewed", renewed, CaLocation::CertManager, None),
+        plan("mounted-renewed", renewed, CaLocation::Files, None),
+        plan("company-renewed", SourcePlan::SignerWithRenewedCa, CaLocation::Signer, None),
     ]
 }
 
@@ -95,6 +97,17 @@ fn only_unreplaced_certificates_end_and_no_bundle_grows() {
         }
     }
     promtool_tests::write("twelve-years", &all, promtool_tests::RULES);
+}
+
+#[test]
+fn without_healing_only_the_signers_stages_protect_new_pods() {
+    let has_outage = |source, location| {
+        let plan = ClusterPlan { heals: false, ..ClusterPlan::new("control", source, location, None) };
+        !ClusterHistory::simulate(&plan, 1, 3 * YEAR).outages.is_empty()
+    };
+    let without_stages = SourcePlan::External { root_days: 90, issuer_days: 90, is_ca_renewed: true };
+    assert!(has_outage(without_stages, CaLocation::CertManager));
+    assert!(!has_outage(SourcePlan::SignerWithRenewedCa, CaLocation::Signer));
 }
 
 #[test]

@@ -20,6 +20,8 @@ use super::source::IssuedBundle;
 pub(super) struct SimulatedAgent {
     pub installed: IssuedBundle,
     fetched: Option<IssuedBundle>,
+    /// What the source has last named.
+    known_anchors: Vec<Certificate>,
     policy: RenewalPolicy,
     state: RenewalState,
     snapshot: Snapshot,
@@ -30,7 +32,8 @@ pub(super) struct SimulatedAgent {
 pub(super) struct AgentSurroundings<'a> {
     /// It returns `None` if the source fails.
     pub fetch: &'a mut dyn FnMut(SystemTime) -> Option<IssuedBundle>,
-    pub source_anchors: &'a [Certificate],
+    /// `None` if the source names its CA only together with a leaf, as cert-manager does.
+    pub source_anchors: Option<&'a [Certificate]>,
     pub peers: &'a [CaRotationPeer],
 }
 
@@ -53,11 +56,15 @@ impl SimulatedAgent {
         let snapshot =
             Snapshot { channels: example.channels[..1].to_vec(), ..Snapshot::new(example.node, example.agent) };
         let state = RenewalState::new(Some(identity(&installed)), None);
-        Self { installed, fetched: None, policy, state, snapshot, metrics: String::new() }
+        let known_anchors = installed.bundle.anchors().to_vec();
+        Self { known_anchors, installed, fetched: None, policy, state, snapshot, metrics: String::new() }
     }
 
     pub(super) fn run_day(&mut self, number: u32, has_new_files: bool, world: &mut AgentSurroundings<'_>) {
         let mut now = day(number);
+        if let Some(anchors) = world.source_anchors {
+            self.known_anchors = anchors.to_vec();
+        }
         let event = match self.rotation_step(world, now) {
             _ if has_new_files => RenewalEvent::SourceChanged,
             CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_) => RenewalEvent::TruststoreDue,
@@ -68,6 +75,15 @@ impl SimulatedAgent {
         while now < day(number + 1) {
             now = self.handle(RenewalEvent::Tick, world, now);
         }
+    }
+
+    /// Whether this agent lacks the CA of the leaf that a peer presents, or waits to install.
+    pub(super) fn doubts(&self, peer: &Self) -> bool {
+        peer.fetched.iter().chain([&peer.installed]).any(|leaf| !self.installed.bundle.anchors().contains(&leaf.anchor))
+    }
+
+    pub(super) fn ask_source(&mut self, world: &mut AgentSurroundings<'_>, now: SystemTime) {
+        self.handle(RenewalEvent::PeerHasOtherCa, world, now);
     }
 
     pub(super) fn as_peer(&self) -> CaRotationPeer {
@@ -122,7 +138,7 @@ impl SimulatedAgent {
             RenewalTask::RollBack(_) => unreachable!("no handshake fails"),
             RenewalTask::Install(StoreRole::Keystore) => self.installed = self.fetched.take().unwrap(),
             RenewalTask::Install(StoreRole::Truststore) => match self.rotation_step(world, now) {
-                CaRotationStep::InstallTrust(_) => anchors.extend_from_slice(world.source_anchors),
+                CaRotationStep::InstallTrust(_) => anchors.extend_from_slice(&self.known_anchors),
                 CaRotationStep::RemoveAnchors(old) => anchors.retain(|anchor| !old.contains(&anchor.fingerprint())),
                 _ => return TaskResult::NothingToInstall,
             },
@@ -135,6 +151,7 @@ impl SimulatedAgent {
         let Some(fetched) = (world.fetch)(now) else {
             return TaskResult::Failed(RenewalError::new(Reason::FetchFailed, "simulated"));
         };
+        self.known_anchors = fetched.bundle.anchors().to_vec();
         let leaf = identity(&fetched);
         if leaf == identity(&self.installed) {
             return TaskResult::Fetched { leaf, content: FetchedContent::Unchanged };
@@ -153,7 +170,7 @@ impl SimulatedAgent {
                 .iter()
                 .map(|ca| (ca.fingerprint(), ca.not_after()))
                 .collect(),
-            source_anchors: world.source_anchors.iter().map(Certificate::fingerprint).collect(),
+            source_anchors: self.known_anchors.iter().map(Certificate::fingerprint).collect(),
             installed_leaf: Some(issuers(&self.installed)),
             fetched_leaf: self.fetched.as_ref().map(issuers),
             peers: world.peers.to_vec(),

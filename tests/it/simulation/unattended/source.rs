@@ -7,7 +7,9 @@ use kraftlet::pki::{
     Certificate, CertificateAuthority, KeyAlgorithm, LeafRequest, MAX_BACKDATED_BY, PrivateKey, RenewPoint, SignError,
 };
 use kraftlet::signer::{CaDeadlines, LostCas, SignerMetrics};
-use kraftlet::state::{CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, TrustFirst};
+use kraftlet::state::{
+    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LeafHolder, TrustFirst,
+};
 use kraftlet::{pki, signer, state};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
@@ -25,6 +27,8 @@ pub(super) enum SourcePlan {
         root_days: u32,
         issuer_days: u32,
     },
+    /// cert-manager overwrites the user's Secret with its default CA.
+    SignerWithRenewedCa,
     LocalCa,
     /// The nodes trust the root. Both CAs may be renewed after two thirds of their lifetime, as cert-manager does it.
     External {
@@ -39,7 +43,7 @@ pub(super) struct SimulatedSource {
     pub issuer: IssuingCa,
     owner: CaOwner,
     schedule: CaReplacementSchedule,
-    /// It is in use only with a CA that the signer has created.
+    /// It is in use only with a CA that has stages.
     secret: CaSecret,
 }
 
@@ -61,10 +65,14 @@ impl SimulatedSource {
         };
         let renew_point = RenewPoint::from_percent(percent).unwrap();
         let schedule = CaReplacementSchedule { lifetime: DAY * ca_days, renew_point, trusted_first };
-        let secret = state::new_ca_secret("cas", &owner.to_string(), &new_ca(&owner, &schedule, day(0)).unwrap());
+        let mut secret = state::new_ca_secret("cas", &owner.to_string(), &new_ca(&owner, &schedule, day(0)).unwrap());
         let created = state::parse_ca_secret(&secret).unwrap();
         let issuer = match plan {
             SourcePlan::Signer { .. } => created,
+            SourcePlan::SignerWithRenewedCa => {
+                secret = state::first_copy("cas", &owner, &company_ca(90, 90, day(0)), day(0));
+                state::parse_ca_secret(&secret).unwrap()
+            }
             SourcePlan::LocalCa => IssuingCa { replacement_state: None, ..created },
             SourcePlan::External { root_days, issuer_days, .. } => company_ca(root_days, issuer_days, day(0)),
             SourcePlan::SignerWithUsersCa { root_days, issuer_days } => {
@@ -81,6 +89,11 @@ impl SimulatedSource {
         {
             self.issuer = company_ca(root_days, issuer_days, now);
         }
+        if matches!(self.plan, SourcePlan::SignerWithRenewedCa)
+            && self.issuer.anchors.iter().all(|ca| ca.validity().remaining(now) <= 30 * DAY)
+        {
+            self.store(state::import_ca(&self.secret, &company_ca(90, 90, now), now).unwrap().unwrap());
+        }
         while let Some(state) = self.issuer.replacement_state {
             let step = state::next_ca_step(&state, &self.schedule, now);
             if step == CaReplacementStep::Wait {
@@ -88,6 +101,9 @@ impl SimulatedSource {
             }
             let create = || new_ca(&self.owner, &self.schedule, now);
             self.store(state::after_step(self.secret.clone(), &state, step, create, now).unwrap());
+            if self.issuer.origin() == CaOrigin::Brought {
+                continue;
+            }
             let keys = self
                 .secret
                 .data
@@ -108,13 +124,15 @@ impl SimulatedSource {
             backdated_by: MAX_BACKDATED_BY,
         };
         let leaf = self.issuer.ca.sign(&request, pki::random_serial().unwrap().stamped("", now), now)?;
-        if let Some(state) = self.issuer.replacement_state
-            && let Some(until) = state::extended_leaves_until(&state, leaf.not_after(), now)
-        {
-            self.store(state::with_time(self.secret.clone(), state::LEAVES_UNTIL, until));
+        for (annotation, until) in self.issuer.unrecorded_ends(LeafHolder::Node, DAY * days, now) {
+            self.store(state::with_time(self.secret.clone(), annotation, until));
         }
         let IssuingCa { intermediates, anchors, roots, .. } = &self.issuer;
-        let anchor = anchors[0].clone();
+        let anchor = anchors
+            .iter()
+            .find(|ca| pki::verify_chain(&leaf, intermediates, std::slice::from_ref(ca), now, None).is_ok())
+            .unwrap_or(&anchors[0])
+            .clone();
         let usable_until =
             intermediates.iter().chain(roots).chain([&anchor, &leaf]).map(Certificate::not_after).min().unwrap();
         let bundle = CertificateBundle::new(key, leaf, intermediates.clone(), anchors.clone());
@@ -172,6 +190,8 @@ fn company_ca(root_days: u32, issuer_days: u32, now: SystemTime) -> IssuingCa {
         roots: Vec::new(),
         allowed_names: String::new(),
         tenant: String::new(),
+        revision: 0,
+        input_refusal: None,
         replacement_state: None,
     }
 }

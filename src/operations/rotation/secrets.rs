@@ -1,0 +1,151 @@
+//! Reads the Secrets of a cluster's CA, and lets the signer follow a user's Secret.
+//!
+//! This file does I/O.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::base::{Reason, ReportedError};
+use crate::cluster::Cluster;
+use crate::diagnosis::ShellQuoted;
+use crate::kubernetes::{ApiResource, ApiResult, policy_key};
+use crate::program::{CommandError, Exit};
+use crate::session::{ClusterSession, StepError};
+use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, INPUT, IssuingCa, SecretWriter};
+use crate::{session, state};
+
+pub(crate) struct CaSecrets<'a> {
+    session: &'a ClusterSession,
+    pub owner: CaOwner,
+    namespace: String,
+}
+
+impl<'a> CaSecrets<'a> {
+    pub(crate) async fn new(session: &'a ClusterSession) -> Result<Self, CommandError> {
+        let (namespace, owner) = session::ca_place(session).await?;
+        Ok(Self { session, owner, namespace })
+    }
+
+    /// The Secret with the stages, as soon as the signer has imported what a user's Secret has.
+    pub(crate) async fn read(&self) -> Result<(CaSecret, IssuingCa), StepError> {
+        let secret = self.signers_secret().await?;
+        let issuer = state::parse_ca_secret(&secret).map_err(failed)?;
+
+        if let Some(name) = secret.metadata.annotations.get(INPUT)
+            && self.import(&secret, name).await?.is_some()
+        {
+            self.check_signer_imports().await?;
+            let unread =
+                format!("the signer has not imported Secret {name}; kubectl kraftlet check shows whether it runs");
+            return Err(issuer.input_refusal.unwrap_or(unread).into());
+        }
+        Ok((secret, issuer))
+    }
+
+    /// Refuses a Secret that the signer would not import, or with which it would refuse a pod.
+    pub(crate) async fn check_input(&self, name: &str, settings: &Cluster) -> Result<CaSecret, StepError> {
+        self.check_signer_imports().await?;
+        let secret = self.signers_secret().await?;
+        if secret.metadata.name == self.owner.copy_name() {
+            let message =
+                format!("Secret {} is yours; put the next CA there, and run the command without --to", self.owner);
+            return Err(refusal(Reason::CaNotManaged, message));
+        }
+
+        self.import(&secret, name).await?;
+        self.check_subjects(&secret, settings).await?;
+        Ok(secret)
+    }
+
+    pub(crate) async fn set_input(&self, checked: &CaSecret, name: &str) -> ApiResult<()> {
+        let metadata = json!({"resourceVersion": checked.resource_version(), "annotations": {INPUT: name}});
+        self.patch(checked, &json!({"metadata": metadata})).await
+    }
+
+    pub(crate) async fn patch(&self, secret: &CaSecret, patch: &Value) -> ApiResult<()> {
+        self.session.api.patch(&ApiResource::SECRETS.named(&self.namespace, &secret.metadata.name)?, patch).await
+    }
+
+    async fn signers_secret(&self) -> Result<CaSecret, StepError> {
+        let named = self.get(&self.owner.to_string(), "restore it: docs/how-to/back-up-and-restore.md").await?;
+        let writer = SecretWriter::of(&named);
+        if writer == SecretWriter::Signer {
+            return Ok(named);
+        }
+
+        match self.find(&self.owner.copy_name()).await? {
+            Some(copy) => Ok(copy),
+            None if writer == SecretWriter::Unclear => Ok(named),
+            None => {
+                self.check_signer_imports().await?;
+                state::parse_input(&self.owner, &named).map_err(failed)?;
+                Err(format!("the signer has not imported Secret {}", self.owner).into())
+            }
+        }
+    }
+
+    /// What the signer makes of the user's Secret `name`; `None` if it has imported it.
+    async fn import(&self, secret: &CaSecret, name: &str) -> Result<Option<CaSecret>, StepError> {
+        let input = self.get(name, "want your CA there: docs/how-to/own-ca.md").await?;
+        let input = state::parse_input(&self.owner, &input).map_err(failed)?;
+        let imported = state::import_ca(secret, &input, self.session.now().await);
+        imported.map_err(|error| failed(error.context(format!("the signer refuses Secret {name}"))))
+    }
+
+    /// The tenant chooses these subjects, and a user's CA may be trusted elsewhere. So a person has to allow them.
+    async fn check_subjects(&self, secret: &CaSecret, settings: &Cluster) -> Result<(), StepError> {
+        let annotated = secret.metadata.annotations.get(ALLOWED_NAMES).map(String::as_str).unwrap_or_default();
+        let policy = self.published(&policy_key(&self.session.cluster)).await?.unwrap_or_default();
+        let policy: Value = serde_json::from_str(&policy).unwrap_or_default();
+        let of_flags =
+            policy.get("allowedNames").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+        let allowed = BTreeSet::from_iter(state::split_allowed_names(annotated).chain(of_flags));
+
+        let of_nodes =
+            settings.certificates.values().filter(|one| one.is_from_signer()).map(|one| one.common_name.clone());
+        let mut missing =
+            BTreeSet::from_iter(of_nodes.chain(settings.clients.iter().flat_map(|policy| policy.fixed_names())));
+        missing.retain(|name| !allowed.contains(name.as_str()));
+        if missing.is_empty() {
+            return Ok(());
+        }
+
+        let missing = Vec::from_iter(missing).join(" ");
+        let message = format!(
+            "with a CA of yours, the signer would refuse the subjects {missing}; allow them and those of other clients: \
+             `kubectl annotate secret {} -n {} --overwrite {ALLOWED_NAMES}={}`",
+            self.owner,
+            self.namespace,
+            ShellQuoted(format!("{annotated} {missing}").trim())
+        );
+        Err(refusal(Reason::SubjectNotPermitted, message))
+    }
+
+    async fn check_signer_imports(&self) -> Result<(), StepError> {
+        let revision = self.published(&state::ca_revision_key(&self.session.cluster)).await?;
+        let message = "a signer before 0.5.0 rotates no CA of yours; upgrade it, and see docs/how-to/own-ca.md";
+        revision.map(drop).ok_or_else(|| refusal(Reason::CaNotManaged, message.to_owned()))
+    }
+
+    async fn published(&self, key: &str) -> Result<Option<String>, StepError> {
+        Ok(session::published_data(self.session).await.map_err(StepError::Failed)?.remove(key))
+    }
+
+    async fn get(&self, name: &str, advice: &str) -> Result<CaSecret, StepError> {
+        let message = format!("Secret {}/{name} does not exist; {advice}", self.namespace);
+        self.find(name).await?.ok_or_else(|| refusal(Reason::CaSecretMissing, message))
+    }
+
+    async fn find(&self, name: &str) -> ApiResult<Option<CaSecret>> {
+        self.session.api.find(&ApiResource::SECRETS.named(&self.namespace, name)?).await
+    }
+}
+
+fn failed(error: ReportedError) -> StepError {
+    StepError::Failed(error.into())
+}
+
+fn refusal(reason: Reason, message: String) -> StepError {
+    StepError::Failed(CommandError::new(Exit::ActionRequired, reason, message))
+}

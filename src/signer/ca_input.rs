@@ -1,0 +1,56 @@
+//! What the signer writes to its own Secret after it has read a user's: the imported CA, or why it is refused.
+
+use std::time::SystemTime;
+
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, ReportedError, error_chain};
+use crate::state;
+use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, INPUT, INPUT_REFUSED, IssuingCa};
+
+/// The CA of a user's Secret, or why it has none.
+pub(crate) type CaInput = Result<IssuingCa, ReportedError>;
+
+/// `has_allowed_names` is about the signer's flags.
+pub(crate) fn follow(
+    owner: &CaOwner,
+    stored: &CaSecret,
+    input: Option<CaInput>,
+    has_allowed_names: bool,
+    now: SystemTime,
+) -> CaSecret {
+    let mut stored = stored.clone();
+    stored.metadata.annotations.remove(INPUT_REFUSED);
+    let Some(input) = input else { return stored };
+
+    input.and_then(|input| import(owner, &stored, &input, has_allowed_names, now)).unwrap_or_else(|error| {
+        let name = stored.metadata.annotations.get(INPUT).cloned().unwrap_or_default();
+        let message = format!("the signer keeps its present CA, and refuses Secret {name}: {}", error_chain(&error));
+        stored.metadata.annotations.insert(INPUT_REFUSED.to_owned(), BoundedText::new(message).to_string());
+        stored
+    })
+}
+
+/// The allowed names are always those of the Secret with the name of the cluster.
+fn import(
+    owner: &CaOwner,
+    stored: &CaSecret,
+    input: &IssuingCa,
+    has_allowed_names: bool,
+    now: SystemTime,
+) -> Result<CaSecret, ReportedError> {
+    let mut stored = stored.clone();
+    if stored.metadata.name == owner.copy_name() {
+        stored.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), input.allowed_names.clone());
+    }
+    let Some(imported) = state::import_ca(&stored, input, now)? else { return Ok(stored) };
+
+    // `kubectl replace` drops the annotation, and no pod would get a certificate.
+    if !has_allowed_names
+        && imported.metadata.annotations.get(ALLOWED_NAMES).is_none_or(|names| names.trim().is_empty())
+    {
+        let message =
+            format!("no subject is allowed; want those of nodes and clients in {ALLOWED_NAMES} of Secret {owner}");
+        return Err(ReportedError::new(Reason::SubjectNotPermitted, message));
+    }
+    Ok(imported)
+}

@@ -1,0 +1,177 @@
+//! How the signer's copy follows a user's Secret.
+//!
+//! | the input has | the copy |
+//! |---|---|
+//! | a CA that is trusted already, and anchors for the one that signs | takes both at once: no pod is locked out |
+//! | any other CA | takes it as the next CA, which goes through the stages |
+//! | a CA that cannot be used, or an anchor that was retired | stays as it is |
+//!
+//! The first row covers a renewal with the same key, a new CA below a trusted root, and an overlap that a user makes.
+
+use std::time::SystemTime;
+
+use crate::base::{Reason, ReportedError};
+use crate::pki;
+use crate::pki::{Certificate, Fingerprint};
+use crate::state::ca::input::{INPUT, check_input};
+use crate::state::ca::object::{CaSecret, SecretBytes};
+use crate::state::ca::owner::CaOwner;
+use crate::state::ca::secret::{
+    ALLOWED_NAMES, CA_ANNOTATION, CLIENTS_UNTIL, EARLIER_CLUSTER_IDS, INPUT_ANCHORS, INPUT_ROOTS, IssuingCa,
+    LEAVES_UNTIL, RESTORE, REVISION, ROTATE, TENANT, certificates, in_current_format, is_copy, next_certificate,
+    parse_ca_secret, put_ca, put_certificates, with_revision_after, with_time,
+};
+use crate::state::ca::status::PublishedCaStatus;
+use crate::state::ca::steps::without_next_ca;
+
+const RETIRED: &str = "retired-cas";
+
+/// Ten years of cert-manager's default.
+const MAX_RETIRED: usize = 64;
+
+/// The copy of a CA that has no predecessor. It may have signed before, so the end of its leaves is unknown.
+pub fn first_copy(namespace: &str, owner: &CaOwner, input: &IssuingCa, now: SystemTime) -> CaSecret {
+    let mut copy = in_current_format(CaSecret::empty(namespace, &owner.copy_name()));
+    copy.metadata.annotations.insert(INPUT.to_owned(), owner.to_string());
+    copy.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), input.allowed_names.clone());
+    put_input(&mut copy, "tls", input);
+    put_certificates(&mut copy, "ca.crt", &input.anchors);
+    put_certificates(&mut copy, "client-roots.crt", &input.roots);
+
+    let leaves_until = input.ca.certificate().not_after().min(now + PublishedCaStatus::MIN_LEAF_LIMIT);
+    with_time(copy, LEAVES_UNTIL, leaves_until)
+}
+
+/// The signer's Secret after it has taken over the input; `None` if it has done so before.
+pub fn import_ca(stored: &CaSecret, input: &IssuingCa, now: SystemTime) -> Result<Option<CaSecret>, ReportedError> {
+    let present = parse_ca_secret(stored)?;
+    if has_imported(stored, input)? {
+        return Ok(None);
+    }
+
+    let mut copy = if is_copy(stored) { stored.clone() } else { as_copy(stored.clone(), &present) };
+    check_input(input, now)?;
+    update_retired(&mut copy, &present, input)?;
+
+    let is_trusted = if next_certificate(&copy).is_some() {
+        present.ca.certificate().is_same_ca(input.ca.certificate()) && input.is_anchored_in(&present.anchors)
+    } else {
+        input.is_anchored_in(&certificates(&copy, INPUT_ANCHORS)?)
+    };
+    if is_trusted && present.is_anchored_in(&input.anchors) {
+        signing_at_once(copy, &present, input).map(Some)
+    } else {
+        Ok(Some(signing_next(copy, &present, input, now)))
+    }
+}
+
+/// Lets the next CA wait for every leaf that has been issued, because it is unknown which of them clients have.
+pub(crate) fn with_unknown_clients(mut copy: CaSecret) -> CaSecret {
+    if let Some(until) = copy.metadata.annotations.get(LEAVES_UNTIL).cloned() {
+        copy.metadata.annotations.insert(CLIENTS_UNTIL.to_owned(), until);
+    }
+    copy
+}
+
+fn has_imported(stored: &CaSecret, input: &IssuingCa) -> Result<bool, ReportedError> {
+    let latest = if next_certificate(stored).is_some() { "next.crt" } else { "tls.crt" };
+    Ok(certificates(stored, latest)? == chain(input)
+        && certificates(stored, INPUT_ANCHORS)? == input.anchors
+        && certificates(stored, INPUT_ROOTS)? == input.roots)
+}
+
+/// Converts the Secret of a CA that the signer has created. All its anchors stay trusted.
+fn as_copy(secret: CaSecret, present: &IssuingCa) -> CaSecret {
+    let mut copy = with_unknown_clients(without_next_ca(secret));
+    copy.data.retain(|key, _| !["old.crt", "old.key", EARLIER_CLUSTER_IDS].contains(&key.as_str()));
+    copy.metadata.annotations.retain(|name, _| ![CA_ANNOTATION, ROTATE, TENANT].contains(&name.as_str()));
+    put_certificates(&mut copy, "ca.crt", &present.anchors);
+    put_certificates(&mut copy, INPUT_ANCHORS, &present.anchors);
+    copy
+}
+
+/// An anchor that the user has removed goes at once. Those of an earlier rotation stay until its end.
+fn signing_at_once(copy: CaSecret, present: &IssuingCa, input: &IssuingCa) -> Result<CaSecret, ReportedError> {
+    let replaced = certificates(&copy, INPUT_ANCHORS)?;
+    let mut old = present.anchors.clone();
+    old.retain(|anchor| !replaced.contains(anchor) && !input.anchors.iter().any(|kept| kept.is_same_ca(anchor)));
+    let old_roots = pki::with_roots(&old, &present.roots).split_off(old.len());
+
+    let mut copy = without_next_ca(copy);
+    put_input(&mut copy, "tls", input);
+    put_certificates(&mut copy, "ca.crt", &union(&input.anchors, &old));
+    put_certificates(&mut copy, "client-roots.crt", &union(&input.roots, &old_roots));
+    Ok(with_revision_after(copy, present.revision))
+}
+
+fn signing_next(mut copy: CaSecret, present: &IssuingCa, input: &IssuingCa, now: SystemTime) -> CaSecret {
+    let superseded = next_certificate(&copy);
+    if !input.anchors.iter().all(|anchor| present.anchors.contains(anchor)) {
+        copy = without_next_ca(copy);
+    }
+    // Clients with files of their own have relied on the root.
+    if !present.roots.is_empty() && !input.is_anchored_in(&present.roots) {
+        copy = with_unknown_clients(copy);
+    }
+
+    // All earlier CAs share one end. If rotations follow each other faster than leaves expire, it is never reached.
+    let mut anchors = present.anchors.clone();
+    anchors.retain(|anchor| now <= anchor.not_after() || present.is_anchored_in(std::slice::from_ref(anchor)));
+    anchors.retain(|anchor| Some(anchor) != superseded.as_ref());
+
+    put_input(&mut copy, "next", input);
+    put_certificates(&mut copy, "ca.crt", &union(&anchors, &input.anchors));
+    put_certificates(&mut copy, "client-roots.crt", &union(&present.roots, &input.roots));
+    copy.metadata.annotations.insert(REVISION.to_owned(), present.revision.to_string());
+    copy
+}
+
+/// Refuses an anchor that an earlier input has dropped, and notes those that this one drops. A CA that still signs may
+/// return, so that a change can be reverted in its first stage.
+fn update_retired(copy: &mut CaSecret, present: &IssuingCa, input: &IssuingCa) -> Result<(), ReportedError> {
+    let noted = copy.data.remove(RETIRED).unwrap_or_default();
+    let noted = String::from_utf8_lossy(noted.expose());
+    let is_retired = |anchor: &&Certificate| {
+        noted.contains(&key_digest(anchor)) && !present.is_anchored_in(std::slice::from_ref(anchor))
+    };
+    let returning = Vec::from_iter(input.anchors.iter().filter(is_retired));
+    let confirmation = Vec::from_iter(returning.iter().map(|anchor| key_digest(anchor))).join(",");
+    if copy.metadata.annotations.remove(RESTORE).as_ref() != Some(&confirmation) && !returning.is_empty() {
+        let subjects = Vec::from_iter(returning.iter().map(|anchor| anchor.subject())).join(" and ");
+        let message = format!(
+            "the key of {subjects} has been retired; put a later CA there. To accept all certificates of that key \
+             again, also leaked ones: `kubectl annotate secret {} -n {} --overwrite {RESTORE}={confirmation}`",
+            copy.metadata.name, copy.metadata.namespace
+        );
+        return Err(ReportedError::new(Reason::CaInputRefused, message));
+    }
+
+    let mut retired = Vec::from_iter(certificates(copy, INPUT_ANCHORS)?.iter().map(key_digest));
+    retired.extend(noted.lines().map(str::to_owned));
+    retired.retain(|digest| input.anchors.iter().all(|anchor| key_digest(anchor) != *digest));
+    retired.truncate(MAX_RETIRED);
+    if !retired.is_empty() {
+        copy.data.insert(RETIRED.to_owned(), SecretBytes::new(retired.join("\n")));
+    }
+    Ok(())
+}
+
+fn key_digest(ca: &Certificate) -> String {
+    format!("{:.16}", Fingerprint::of(ca.public_key()).to_string())
+}
+
+/// `place` is `tls` or `next`.
+fn put_input(copy: &mut CaSecret, place: &str, input: &IssuingCa) {
+    put_ca(copy, place, &input.ca);
+    put_certificates(copy, &format!("{place}.crt"), &chain(input));
+    put_certificates(copy, INPUT_ANCHORS, &input.anchors);
+    put_certificates(copy, INPUT_ROOTS, &input.roots);
+}
+
+fn chain(input: &IssuingCa) -> Vec<Certificate> {
+    union(std::slice::from_ref(input.ca.certificate()), &input.intermediates)
+}
+
+fn union(first: &[Certificate], second: &[Certificate]) -> Vec<Certificate> {
+    first.iter().chain(second.iter().filter(|ca| !first.contains(ca))).cloned().collect()
+}

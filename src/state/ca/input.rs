@@ -1,0 +1,124 @@
+//! A user's Secret, from which the signer imports the CAs of a cluster.
+//!
+//! | the Secret `<namespace>.<cluster>` | the input | the signer's copy |
+//! |---|---|---|
+//! | is a user's | that Secret | [`CaOwner::copy_name`] |
+//! | is the signer's, with [`INPUT`] | the Secret that the annotation names | `<namespace>.<cluster>` |
+//!
+//! In both cases a release without copies finds a user's CA under the name that it reads.
+
+use std::time::{Duration, SystemTime};
+
+use crate::base::{HasReason, Reason, ReportedError};
+use crate::kubernetes::is_dns_name;
+use crate::pki;
+use crate::pki::Certificate;
+use crate::state::ca::object::CaSecret;
+use crate::state::ca::owner::{CaOwner, has_signers_subject};
+use crate::state::ca::secret::{CA_ANNOTATION, INPUT_ANCHORS, IssuingCa, certificates, is_copy, parse_ca_secret};
+
+/// Who has written the Secret `<namespace>.<cluster>` last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SecretWriter {
+    Signer,
+    User,
+    /// It has the signer's annotation, and a CA with another subject than the signer's. A patch keeps annotations.
+    Unclear,
+}
+
+/// On the signer's Secret: the name of the user's Secret that it follows.
+pub(crate) const INPUT: &str = "kraftlet.dev/ca-input";
+
+/// On a user's Secret, with the value `issuer`: the nodes trust only the CA that signs, and `ca.crt` is for clients.
+pub(crate) const ANCHORS: &str = "kraftlet.dev/anchors";
+
+/// cert-manager does not backdate a certificate, and its clock may be ahead.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
+
+impl SecretWriter {
+    pub(crate) fn of(secret: &CaSecret) -> Self {
+        if secret.metadata.annotations.contains_key(CA_ANNOTATION) {
+            let chain = certificates(secret, "tls.crt").unwrap_or_default();
+            return if chain.first().is_some_and(has_signers_subject) { Self::Signer } else { Self::Unclear };
+        }
+
+        let wanted = certificates(secret, INPUT_ANCHORS).unwrap_or_default();
+        let is_whole = |copy: IssuingCa| {
+            let is_signing_wanted = secret.data.contains_key("next.crt") || copy.is_anchored_in(&wanted);
+            is_signing_wanted && wanted.iter().all(|anchor| copy.anchors.contains(anchor))
+        };
+        let has_input = secret.metadata.annotations.contains_key(INPUT);
+        if has_input && is_copy(secret) && parse_ca_secret(secret).is_ok_and(is_whole) {
+            Self::Signer
+        } else {
+            Self::User
+        }
+    }
+}
+
+/// A value of [`INPUT`]. The signer would take a name with a dot for that of another cluster.
+pub(crate) fn parse_input_name(name: &str) -> Result<String, &'static str> {
+    if is_dns_name(name) && CaOwner::from_secret_name(name).is_none() {
+        return Ok(name.to_owned());
+    }
+    Err("want the name of a Secret of yours in the namespace of the CAs, without a dot")
+}
+
+/// The CA of a user's Secret. Whatever remains in it from a time when it was the signer's is ignored.
+pub fn parse_input(owner: &CaOwner, secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
+    let mut secret = secret.clone();
+    secret.metadata.annotations.remove(CA_ANNOTATION);
+    secret.data.retain(|key, value| key != INPUT_ANCHORS && !value.expose().is_empty());
+    let stated = parse_ca_secret(&secret)?;
+
+    let name = &secret.metadata.name;
+    match secret.metadata.annotations.get(ANCHORS).map(String::as_str) {
+        None if *name == owner.to_string() => return Ok(stated),
+        None | Some("issuer") => {}
+        Some(other) => {
+            let message = format!("Secret {name} has {ANCHORS}: \"{other:.32}\"; want issuer, or no such annotation");
+            return Err(ReportedError::new(Reason::CaInputRefused, message));
+        }
+    }
+
+    let anchors = vec![stated.ca.certificate().clone()];
+    let above =
+        [certificates(&secret, "tls.crt")?, stated.anchors, certificates(&secret, "client-roots.crt")?].concat();
+    let roots = pki::with_roots(&anchors, &above).split_off(1);
+    Ok(IssuingCa { anchors, roots, ..stated })
+}
+
+/// Refuses a CA whose leaves a node or a client would not accept.
+pub(super) fn check_input(input: &IssuingCa, now: SystemTime) -> Result<(), ReportedError> {
+    let signing = input.ca.certificate();
+    let subject = signing.subject();
+    if let Some(defect) = signing.issuer_defect() {
+        return Err(ReportedError::new(Reason::CaCertificateInvalid, format!("{subject} cannot sign: {defect}")));
+    }
+    if !input.is_anchored_in(&input.anchors) {
+        let message = format!("ca.crt has neither the CA {subject} of tls.crt nor one above it");
+        return Err(ReportedError::new(Reason::CaSecretIncomplete, message));
+    }
+
+    let known = [input.anchors.as_slice(), &input.roots].concat();
+    check_dates(signing, now)?;
+    for ca in pki::issuers_above(signing, &input.intermediates, &known) {
+        check_dates(ca, now)?;
+    }
+
+    let has_named_issuer = !signing.is_self_issued() && input.roots.iter().any(|root| signing.names_as_issuer(root));
+    if has_named_issuer && let Err(error) = pki::verify_chain(signing, &[], &input.roots, now + CLOCK_TOLERANCE, None) {
+        let message = format!("clients would not accept {subject} below its root");
+        return Err(ReportedError::new(error.reason(), message).with_source(&error));
+    }
+    Ok(())
+}
+
+fn check_dates(ca: &Certificate, now: SystemTime) -> Result<(), ReportedError> {
+    if ca.validity().is_valid_at(now + CLOCK_TOLERANCE) {
+        return Ok(());
+    }
+    let [start, end] = [ca.not_before(), ca.not_after()].map(pki::timestamp);
+    let message = format!("the CA {} is valid only from {start} to {end}", ca.subject());
+    Err(ReportedError::new(Reason::CaCertificateInvalid, message))
+}

@@ -1,0 +1,266 @@
+//! A person or a tool writes the Secret of a CA.
+
+use std::collections::BTreeSet;
+
+use kraftlet::pki::Certificate;
+use rcgen::{CertificateParams, Issuer, KeyPair};
+use serde_json::{Value, json};
+
+use crate::signer_cas::{
+    SECRET, TestCa, annotate, certificates, complete_rotation, confirm, copy_path, end_stage, publish, published,
+    secret,
+};
+use crate::support::aged_ca::aged_ca;
+use crate::support::signer_bench::{SignerTestBench, TRUST};
+use crate::support::wait::wait_for;
+
+/// The next check of all CAs is in ten minutes, so only the watch notices the changes.
+const FLAGS: &[&str] = &["--ca-namespace=cas"];
+
+const ALLOWED_NAMES: &str = "kraftlet.dev/allowed-names";
+
+fn self_signed(params: &CertificateParams) -> TestCa {
+    let key = KeyPair::generate().unwrap();
+    TestCa { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
+}
+
+/// All have the same subject.
+fn company_ca() -> TestCa {
+    self_signed(&aged_ca("company", 1, 89))
+}
+
+fn issuer_below(root: &TestCa) -> TestCa {
+    let key = KeyPair::generate().unwrap();
+    let root = Issuer::new(aged_ca("company", 1, 89), KeyPair::from_pem(&root.key).unwrap());
+    TestCa { certificate: aged_ca("issuer", 1, 80).signed_by(&key, &root).unwrap().pem(), key: key.serialize_pem() }
+}
+
+fn users_secret(path: &str, ca: &TestCa, trusted: &[&TestCa]) -> Value {
+    let anchors = String::from_iter(trusted.iter().map(|ca| ca.certificate.as_str()));
+    let mut secret = secret(path, &[("tls.crt", &ca.certificate), ("tls.key", &ca.key), ("ca.crt", &anchors)]);
+    secret["metadata"]["labels"] = json!({"kraftlet.dev/component": "signer-ca"});
+    secret["metadata"]["annotations"] = json!({ALLOWED_NAMES: "events-node"});
+    secret
+}
+
+fn overwrite(bench: &SignerTestBench, ca: &TestCa, trusted: &[&TestCa]) {
+    bench.objects.put(SECRET, users_secret(SECRET, ca, trusted));
+}
+
+fn start_with(ca: &TestCa, anchor: &TestCa) -> SignerTestBench {
+    let bench = SignerTestBench::start(FLAGS);
+    overwrite(&bench, ca, &[anchor]);
+    expect(&bench, ca, &[anchor]);
+    bench
+}
+
+fn start_with_signers_ca() -> (SignerTestBench, TestCa) {
+    let bench = SignerTestBench::start(FLAGS);
+    bench.fetch().unwrap();
+    let created = TestCa { certificate: published(&bench), key: String::new() };
+    (bench, created)
+}
+
+#[track_caller]
+fn expect(bench: &SignerTestBench, signing: &TestCa, trusted: &[&TestCa]) {
+    let set = |all: &[Certificate]| BTreeSet::from_iter(all.iter().map(Certificate::fingerprint));
+    let want = set(&Vec::from_iter(trusted.iter().flat_map(|ca| certificates(&ca.certificate))));
+    wait_for("the anchors", || bench.objects.get(TRUST).filter(|_| set(&certificates(&published(bench))) == want));
+
+    let bundle = bench.fetch().unwrap();
+    signing.assert_has_signed(bundle.leaf());
+    assert_eq!(set(bundle.anchors()), want);
+}
+
+/// For a change that the published anchors do not show.
+fn await_import(bench: &SignerTestBench) {
+    let certificate = |path: &str| bench.objects.get(path).unwrap()["data"]["tls.crt"].clone();
+    wait_for("the import", || (certificate(SECRET) == certificate(&copy_path(SECRET))).then_some(()));
+}
+
+fn await_refusal(bench: &SignerTestBench, part: &str) -> String {
+    let refusal = wait_for(part, || {
+        let copy = bench.objects.get(&copy_path(SECRET))?;
+        let refusal = copy["metadata"]["annotations"]["kraftlet.dev/input-refused"].as_str()?;
+        refusal.contains(part).then(|| refusal.to_owned())
+    });
+    wait_for("the metric", || bench.metrics().contains("CaInputRefused").then_some(()));
+    refusal
+}
+
+#[test]
+fn overwritten_ca_goes_through_the_stages() {
+    let [first, second] = [company_ca(), company_ca()];
+    let mut bench = start_with(&first, &first);
+
+    bench.kill_signers();
+    overwrite(&bench, &second, &[&second]);
+    let written = bench.objects.get(SECRET);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &first, &[&first, &second]);
+    assert!(!bench.metrics().contains("CaRotationUnfinished"), "no client needs a person");
+
+    end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
+    expect(&bench, &second, &[&first, &second]);
+
+    end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/old-until");
+    expect(&bench, &second, &[&second]);
+    assert_eq!(bench.objects.get(SECRET), written);
+}
+
+#[test]
+fn signers_own_secret_can_be_patched_or_replaced() {
+    for is_patched in [true, false] {
+        let (bench, created) = start_with_signers_ca();
+        let own = company_ca();
+        if is_patched {
+            annotate(&bench, SECRET, ALLOWED_NAMES, "events-node");
+            bench.objects.edit(SECRET, |secret| secret["data"] = users_secret(SECRET, &own, &[&own])["data"].clone());
+        } else {
+            bench.objects.remove(SECRET);
+            overwrite(&bench, &own, &[]);
+        }
+        let written = bench.objects.get(SECRET);
+        expect(&bench, &created, &[&created, &own]);
+
+        complete_rotation(&bench, &copy_path(SECRET));
+        expect(&bench, &own, &[&own]);
+        assert_eq!(bench.objects.get(SECRET), written);
+    }
+}
+
+#[test]
+fn unusable_input_changes_nothing() {
+    let [first, second] = [company_ca(), company_ca()];
+    let bench = start_with(&first, &first);
+    let half = TestCa { certificate: second.certificate.clone(), key: first.key.clone() };
+    let mut expired = aged_ca("company", 90, 0);
+    expired.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    let mut without_names = users_secret(SECRET, &second, &[]);
+    without_names["metadata"]["annotations"] = json!({});
+
+    for (written, cause) in [
+        (users_secret(SECRET, &half, &[]), "the key does not belong"),
+        (users_secret(SECRET, &TestCa { certificate: String::new(), ..company_ca() }, &[]), "has no tls.crt"),
+        (users_secret(SECRET, &second, &[&first]), "ca.crt has neither"),
+        (users_secret(SECRET, &self_signed(&expired), &[]), "is valid only from"),
+        (users_secret(SECRET, &self_signed(&CertificateParams::default()), &[]), "is not a CA"),
+        (without_names, "no subject is allowed"),
+    ] {
+        bench.objects.put(SECRET, written);
+        await_refusal(&bench, cause);
+        assert_eq!(certificates(&published(&bench)), certificates(&first.certificate), "{cause}");
+    }
+    expect(&bench, &first, &[&first]);
+
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &first, &[&first, &second]);
+    assert!(!bench.metrics().contains("CaInputRefused"));
+}
+
+#[test]
+fn same_key_needs_no_stages() {
+    let first = company_ca();
+    let bench = start_with(&first, &first);
+    let certificate = aged_ca("company", 0, 300).self_signed(&KeyPair::from_pem(&first.key).unwrap()).unwrap().pem();
+    let renewed = TestCa { certificate, ..first };
+
+    overwrite(&bench, &renewed, &[&renewed]);
+    expect(&bench, &renewed, &[&renewed]);
+}
+
+#[test]
+fn root_in_ca_crt_stays_trusted_until_the_annotation() {
+    let root = company_ca();
+    let [first, second] = [issuer_below(&root), issuer_below(&root)];
+    let bench = start_with(&first, &root);
+
+    overwrite(&bench, &second, &[&root]);
+    await_import(&bench);
+    expect(&bench, &second, &[&root]);
+
+    annotate(&bench, SECRET, "kraftlet.dev/anchors", "issuer");
+    expect(&bench, &second, &[&second]);
+    assert_eq!(bench.objects.get(TRUST).unwrap()["data"]["events.roots.pem"], root.certificate);
+}
+
+#[test]
+fn three_patches_of_0_4_0_take_effect_at_once() {
+    let (bench, created) = start_with_signers_ca();
+    let own = issuer_below(&company_ca());
+    let patch = |keys: &[&str], trusted: &[&TestCa]| {
+        bench.objects.edit(SECRET, |secret| {
+            secret["metadata"]["annotations"].as_object_mut().unwrap().remove("kraftlet.dev/ca");
+            keys.iter().for_each(|key| secret["data"][key] = users_secret(SECRET, &own, trusted)["data"][key].clone());
+        });
+    };
+
+    annotate(&bench, SECRET, ALLOWED_NAMES, "events-node");
+    patch(&["ca.crt"], &[&created, &own]);
+    expect(&bench, &created, &[&created, &own]);
+
+    patch(&["tls.crt", "tls.key"], &[]);
+    await_import(&bench);
+    expect(&bench, &own, &[&created, &own]);
+
+    patch(&["ca.crt"], &[&own]);
+    expect(&bench, &own, &[&own]);
+}
+
+#[test]
+fn change_can_be_replaced_and_reverted_in_its_first_stage() {
+    let [first, second, third] = [company_ca(), company_ca(), company_ca()];
+    let bench = start_with(&first, &first);
+
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &first, &[&first, &second]);
+    overwrite(&bench, &third, &[]);
+    expect(&bench, &first, &[&first, &third]);
+    overwrite(&bench, &first, &[]);
+    expect(&bench, &first, &[&first]);
+}
+
+#[test]
+fn retired_key_returns_only_when_confirmed() {
+    let [first, second] = [company_ca(), company_ca()];
+    let bench = start_with(&first, &first);
+    overwrite(&bench, &second, &[]);
+    complete_rotation(&bench, &copy_path(SECRET));
+
+    overwrite(&bench, &first, &[]);
+    let refusal = await_refusal(&bench, "has been retired");
+    expect(&bench, &second, &[&second]);
+
+    confirm(&bench, &refusal);
+    expect(&bench, &second, &[&first, &second]);
+}
+
+#[test]
+fn copy_from_before_a_rollback_does_not_sign_again() {
+    let [first, second] = [self_signed(&aged_ca("company", 60, 30)), company_ca()];
+    let mut bench = start_with(&first, &first);
+
+    bench.kill_signers();
+    overwrite(&bench, &second, &[]);
+    publish(&bench, &second.certificate);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &second, &[&second]);
+}
+
+#[test]
+fn other_secret_is_followed_and_its_root_is_only_for_clients() {
+    let (bench, created) = start_with_signers_ca();
+    let root = company_ca();
+    let [first, second] = [issuer_below(&root), issuer_below(&root)];
+    let path = SECRET.replace("prod.events", "events-ca");
+
+    bench.objects.put(&path, users_secret(&path, &first, &[&root]));
+    annotate(&bench, SECRET, ALLOWED_NAMES, "events-node");
+    annotate(&bench, SECRET, "kraftlet.dev/ca-input", "events-ca");
+    expect(&bench, &created, &[&created, &first]);
+    complete_rotation(&bench, SECRET);
+
+    bench.objects.put(&path, users_secret(&path, &second, &[&root]));
+    expect(&bench, &first, &[&first, &second]);
+    assert_eq!(bench.objects.get(TRUST).unwrap()["data"]["events.roots.pem"], root.certificate);
+}
