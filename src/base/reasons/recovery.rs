@@ -79,8 +79,9 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     RecoveryUnfinished,
 
     /// The Kafka release is older than 3.9, `quorum.type` does not match the metadata log, the node is attached, its
-    /// agent is too old, or no higher epoch is left.
+    /// agent is too old, no higher epoch is left, or a copy in another namespace could reach its original.
     ///
-    /// Correct `quorum.type`, or update kraftlet in the pod. In the other cases, restore a snapshot of a lost disk.
+    /// Correct `quorum.type`, or update kraftlet in the pod. [Isolate a
+    /// copy](../how-to/back-up-and-restore.md#rehearse-in-another-namespace). In the other cases, restore a snapshot of a lost disk.
     RecoveryUnsupported,
 }}}

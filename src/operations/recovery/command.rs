@@ -13,7 +13,7 @@ use crate::operations::recovery::driver::{RecoveryCluster, RecoveryProgress};
 use crate::operations::recovery::plan::RecoverySettings;
 use crate::operations::recovery::recovery_pods::RecoveryPods;
 use crate::operations::recovery::steps::RecoveryAssessment;
-use crate::operations::recovery::{driver, plan, plan_text, steps};
+use crate::operations::recovery::{driver, isolation, plan, plan_text, steps};
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress, ObjectName, with_cluster};
 
@@ -42,6 +42,9 @@ pub(crate) struct KubectlRecoverQuorumArgs {
     /// Give up a pod whose metadata log cannot be read or is damaged; may be repeated. Its Kafka must not keep running
     #[arg(long, value_name = "POD", value_parser = ObjectName::parse_pod)]
     without: Vec<String>,
+    /// Confirm that a copy from another namespace cannot connect to its original
+    #[arg(long)]
+    isolated: bool,
     /// How long to wait for each step
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse_timeout)]
     timeout: Duration,
@@ -66,7 +69,7 @@ pub(crate) fn run(
         let progress = CommandProgress::new(operation, args.timeout, Reason::RecoveryTimedOut);
         let mut pods = RecoveryPods::new(&session).await?;
         let settings = RecoverySettings::new(&pods.cluster, pods.node_ids(&args.without)?);
-        plan(&mut pods, &settings, args.confirm, &progress).await?;
+        plan(&session, &mut pods, &settings, args, &progress).await?;
         if !args.confirm {
             return Ok("\nNothing has been changed. To proceed, add --confirm.\n".to_owned().into());
         }
@@ -98,9 +101,10 @@ async fn without_network_proxy(session: ClusterSession) -> Result<ClusterSession
 
 /// Prints the copies and the plan. If it is confirmed, stores the beginning of the recovery.
 async fn plan(
+    session: &ClusterSession,
     pods: &mut RecoveryPods<'_>,
     settings: &RecoverySettings,
-    is_confirmed: bool,
+    args: &KubectlRecoverQuorumArgs,
     progress: &CommandProgress,
 ) -> Result<(), CommandError> {
     let record = pods.load_record().await?;
@@ -121,13 +125,16 @@ async fn plan(
             {
                 progress.print(&format!("It is not replaced by a new one: {refusal} [{}]", refusal.reason()));
             }
-            if is_confirmed {
+            if args.confirm {
                 driver::take_over(pods, &record).await?;
             }
         }
         RecoveryAssessment::New(plan) => {
             progress.print(&plan_text::render_plan(&plan, &nodes, settings));
-            if is_confirmed {
+            if !args.isolated {
+                isolation::check(session, &pods.cluster, &nodes).await?;
+            }
+            if args.confirm {
                 driver::begin(pods, &record).await?;
             }
         }

@@ -147,6 +147,7 @@ impl NodeRecovery {
     fn without_foreign_vote(&self, mut report: DiskReport) -> DiskReport {
         if self.namespace_of_voters.is_some() {
             report.directory_id = None;
+            report.copied_from.clone_from(&self.namespace_of_voters);
         }
         report
     }

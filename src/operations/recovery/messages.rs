@@ -91,6 +91,9 @@ pub struct DiskReport {
     /// Whether `init` has found that the disk has gone back in time.
     #[serde(default)]
     pub is_outdated: bool,
+    /// The namespace to which the voters in the log lead, if the disk is a copy from there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied_from: Option<String>,
     /// When a partition was last created here or got a new leader epoch. Only read if the copy is not intact.
     pub partitions_changed_at_ms: Option<i64>,
 }

@@ -80,6 +80,7 @@ impl NodeDisks {
             election_epoch: 0,
             has_data: false,
             is_outdated: false,
+            copied_from: None,
             partitions_changed_at_ms: None,
         })
     }
@@ -141,6 +142,7 @@ impl NodeDisks {
             election_epoch: state.map_or(0, |state| state.leader_epoch),
             has_data: self.has_data(),
             is_outdated: false,
+            copied_from: None,
             partitions_changed_at_ms: if copy.intact().is_some() { None } else { self.partitions_changed_at_ms() },
             copy,
         })

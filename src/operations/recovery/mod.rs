@@ -33,6 +33,7 @@ mod init;
 mod agent;
 mod lost_quorum;
 mod recovery_pods;
+mod isolation;
 mod command;
 mod doctor;
 

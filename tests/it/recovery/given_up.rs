@@ -39,6 +39,7 @@ fn report(copy: MetadataCopy) -> NodeReport {
         election_epoch: 0,
         has_data: true,
         is_outdated: false,
+        copied_from: None,
         partitions_changed_at_ms: None,
     };
     NodeReport { phase: NodePhase::Running, disk, running_controllers: BTreeSet::new(), leader: None }

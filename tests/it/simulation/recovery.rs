@@ -421,6 +421,7 @@ impl World {
             election_epoch: 0,
             has_data: disk.has_data,
             is_outdated: false,
+            copied_from: None,
             partitions_changed_at_ms: None,
         };
         let running_controllers = (0..self.nodes.len()).filter(|index| self.runs_controller(*index)).map(node_id);

@@ -48,6 +48,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         wait::holds(log.contains("`kubectl kraftlet recover-quorum -n rehearsal --cluster events --confirm`"), || log)
     })?;
     kafka.expect_findings(&["RecoveryNeeded"])?;
+    expect_refusal_with_users_ca(kafka)?;
     PageReader::new(kafka)?.follow("how-to/back-up-and-restore.md#Rehearse in another namespace")?;
     kafka.expect_healthy()?;
     let read =
@@ -56,6 +57,16 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     numbers.sort_unstable();
     context.verify_observed("the copy has every record", numbers.into_iter().eq(1..=RECORDS), &read)?;
     context.verify("the copy has a CA of its own", !published_ca(kafka)?.contains(&original_ca))
+}
+
+/// Any Secret that the signer has not created may have the CA of the original.
+fn expect_refusal_with_users_ca(kafka: &KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    reader.run("kubectl create secret generic rehearsal.events -n kraftlet-ca\n", "")?;
+    let plan = "kubectl kraftlet recover-quorum --isolated\n";
+    kafka.context.eventually("an isolated copy gets a plan", || reader.run(plan, "add --confirm"))?;
+    reader.run("! kubectl kraftlet recover-quorum --confirm\n", "add --isolated")?;
+    reader.run("kubectl delete secret rehearsal.events -n kraftlet-ca\n", "")
 }
 
 /// Velero's first init container waits until the files are in the volume.
