@@ -28,6 +28,9 @@ const ISSUING_CONTROLLERS: &[&str] = &[
 /// The controller that approves every request.
 const APPROVING_CONTROLLERS: &[&str] = &["certificaterequests-approver"];
 
+/// As in [`NODE_SECRET`].
+pub(super) const SECRET: &str = "events-node-tls";
+
 /// The clients of [`KafkaPods::start_clients`] are super users.
 const VALUES: &str = "
 settings:
@@ -96,16 +99,10 @@ fn deny_all(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// cert-manager writes the leaf of a Certificate to a Secret, with its default type of key. The pods mount the Secret.
 pub(super) fn mounted_certificate(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    const SECRET: &str = "events-node-tls";
     let _running = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
-    kafka.apply(&format!(
-        "apiVersion: cert-manager.io/v1\nkind: Certificate\nmetadata: {{name: events-node}}\nspec:\n  \
-         secretName: {SECRET}\n  commonName: events-node\n  dnsNames: [{}]\n  usages: [server auth, client auth]\n  \
-         issuerRef: {{name: events}}\n",
-        kafka.hosts("events").join(", ")
-    ))?;
+    create_node_certificate(kafka, "events")?;
     kafka.install_chart(&[NODE_SECRET])?;
-    let first = leaf_of_secret(kafka, SECRET)?;
+    let first = leaf_of_secret(kafka, &kafka.namespace, SECRET)?;
     kafka.expect_all_present(&first)?;
     kafka.start_clients(&["ca"])?;
     let second = renew_certificate(kafka, "events-node", SECRET)?;
@@ -117,25 +114,57 @@ pub(super) fn mounted_certificate(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.stop_clients()
 }
 
+pub(super) fn create_node_certificate(kafka: &KafkaPods<'_>, issuer: &str) -> Result<()> {
+    kafka.apply(&format!(
+        "apiVersion: cert-manager.io/v1\nkind: Certificate\nmetadata: {{name: events-node}}\nspec:\n  \
+         secretName: {SECRET}\n  commonName: events-node\n  dnsNames: [{}]\n  usages: [server auth, client auth]\n  \
+         issuerRef: {{name: {issuer}}}\n",
+        kafka.hosts("events").join(", ")
+    ))?;
+    Ok(())
+}
+
 /// Returns the short fingerprint of the new certificate in the Secret.
 pub(super) fn renew_certificate(kafka: &KafkaPods<'_>, certificate: &str, secret: &str) -> Result<String> {
-    let first = leaf_of_secret(kafka, secret)?;
+    renew_certificate_in(kafka, &kafka.namespace, certificate, secret)
+}
+
+pub(super) fn renew_certificate_in(
+    kafka: &KafkaPods<'_>,
+    namespace: &str,
+    certificate: &str,
+    secret: &str,
+) -> Result<String> {
+    let first = leaf_of_secret(kafka, namespace, secret)?;
 
     // The same condition as `cmctl renew` sets.
     let renew = r#"{"status": {"conditions": [{"type": "Issuing", "status": "True", "reason": "ManuallyTriggered",
         "message": "renewed by the test"}]}}"#;
-    kafka.kubectl(&["patch", "certificate", certificate, "--subresource=status", "--type=merge", "-p", renew])?;
+    kafka.cluster.kubectl(&[
+        "patch",
+        "-n",
+        namespace,
+        "certificate",
+        certificate,
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        renew,
+    ])?;
 
     kafka.context.eventually("cert-manager writes a new leaf to the Secret", || {
-        let leaf = leaf_of_secret(kafka, secret)?;
+        let leaf = leaf_of_secret(kafka, namespace, secret)?;
         ensure!(leaf != first, "it still has the leaf {leaf}");
         Ok(leaf)
     })
 }
 
-fn leaf_of_secret(kafka: &KafkaPods<'_>, secret: &str) -> Result<String> {
+fn leaf_of_secret(kafka: &KafkaPods<'_>, namespace: &str, secret: &str) -> Result<String> {
     let template = "go-template={{index .data \"tls.crt\" | base64decode}}";
-    std::fs::write(kafka.pki.certificate("issued"), kafka.kubectl(&["get", "secret", secret, "-o", template])?)?;
+    std::fs::write(
+        kafka.pki.certificate("issued"),
+        kafka.cluster.kubectl(&["get", "-n", namespace, "secret", secret, "-o", template])?,
+    )?;
     kafka.fingerprint("issued")
 }
 

@@ -26,6 +26,7 @@ mod mounts;
 mod old_disk;
 mod overload;
 mod page_reader;
+mod own_ca;
 mod pod_certificates;
 mod power_failure;
 mod production;
@@ -112,7 +113,9 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
-        case(REAL_DELAYS, "ca-changes", COMBINED_PODS, ca_changes::run).needs([GO]),
+        case(REAL_DELAYS, "ca-changes/signer", COMBINED_PODS, ca_changes::of_signer).needs([GO]),
+        case(REAL_DELAYS, "ca-changes/requests", COMBINED_PODS, ca_changes::of_requests).needs([GO]),
+        case(REAL_DELAYS, "ca-changes/secret", COMBINED_PODS, ca_changes::of_secret).needs([GO]),
         case(REAL_DELAYS, "incident", COMBINED_PODS, incident::run),
         case(REAL_DELAYS, "scale", COMBINED_PODS, scale::run),
         case(REAL_DELAYS, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),

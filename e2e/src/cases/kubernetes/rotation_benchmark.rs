@@ -10,9 +10,9 @@ use anyhow::{Context, Result};
 
 use crate::bench;
 use crate::bench::{BenchmarkFigure, percentile};
+use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
 use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
-use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
 use crate::process::{ChildProcess, append_to};
 use crate::workload::{WorkloadEventKind, parse_events};
 
@@ -44,8 +44,7 @@ pub(super) fn dedicated(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Fails if a record of the application has failed.
 fn run(kafka: &KafkaPods<'_>) -> Result<()> {
-    kafka.start_application(&java_command("LoadClient", &[CLIENT_PROPERTIES, "load", "30", EVENT_FILE]))?;
-    kafka.expect_clients_running()?;
+    kafka.start_load("load")?;
     let mut renewal = CommandCost::default();
     let mut rotation = CommandCost::default();
     let mut restart = CommandCost::default();
@@ -59,7 +58,19 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
             restart.measure(kafka, &["restart"])?;
         }
     }
-    for (command, cost) in [("renew --all", &renewal), ("rotate-ca", &rotation), ("restart", &restart)] {
+
+    let mut own_rotation = CommandCost::default();
+    for _ in 0..ROUNDS {
+        store_new_ca(kafka)?;
+        own_rotation.measure(kafka, &ROTATE_TO_OWN_CA)?;
+    }
+
+    for (command, cost) in [
+        ("renew --all", &renewal),
+        ("rotate-ca", &rotation),
+        ("rotate-ca, own CA", &own_rotation),
+        ("restart", &restart),
+    ] {
         let [least, median, most] = [0, 50, 100].map(|percent| percentile(&cost.seconds, percent));
         let changes = cost.leader_changes;
         kafka
@@ -68,10 +79,11 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
     }
     kafka.end_load(true)?;
     kafka.context.verify("the clients notice the changes of leaders in a restart", restart.leader_changes > 0)?;
-    let changes = renewal.leader_changes + rotation.leader_changes;
+    let changes = renewal.leader_changes + rotation.leader_changes + own_rotation.leader_changes;
     let figures = [
         BenchmarkFigure::at_least("renew --all, times faster", restart.median() / renewal.median(), 80.0, 10.0),
         BenchmarkFigure::at_least("rotate-ca, times faster", 3.0 * restart.median() / rotation.median(), 30.0, 5.0),
+        BenchmarkFigure::at_least("own CA, times faster", 3.0 * restart.median() / own_rotation.median(), 30.0, 5.0),
         BenchmarkFigure::at_most("changes of leaders without restarts", changes as f64, 0.0, 0.0),
     ];
     bench::report(kafka.context, &figures)

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
+use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
 use crate::kubernetes::kafka::KafkaPods;
@@ -49,6 +50,14 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow(UPGRADE_OF_AGENTS)?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     expect_revoked(kafka, "the new agents")?;
+
+    // The rollback comes in the first stage of the change to a second CA of one's own.
+    store_new_ca(kafka)?;
+    kafka.expect_plugin_succeeds(&ROTATE_TO_OWN_CA)?;
+    store_new_ca(kafka)?;
+    kafka.expect_plugin_succeeds(&["rotate-ca", "--dry-run"])?;
+    kafka.renew_all()?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
 
     reader.follow(&format!("{GUIDE}#Back to 0.4.0"))?;
     reader.follow_text(&start_of_earlier_release()?)?;

@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::cases::kubernetes::getting_started::continue_with;
 use crate::cases::kubernetes::guides::clients::prepare_outside_client;
-use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
 
 const CONSUME: &str = "kcat -F librdkafka.conf -X bootstrap.servers=kafka.example.com:30100 -C -t orders -e";
@@ -17,6 +17,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         reader.follow("how-to/other-clients.md#Node ports")?;
         restore_ca(kafka, reader)?;
         change_to_own_ca(reader)?;
+        restore_old_backup(kafka, reader)?;
         reader.follow("how-to/back-up-and-restore.md#Order a new CA")?;
         kafka.renew_all()
     })
@@ -40,17 +41,32 @@ fn restore_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     reader.run(forget, "TrustAnchorsCurrent: no CA was removed")
 }
 
-/// The client's old certificate works until the last step, and not after it.
+/// The client has files of its own, so the command waits for it twice. Its old certificate works until the last stage.
 fn change_to_own_ca(reader: &PageReader<'_>) -> Result<()> {
     reader.follow("how-to/own-ca.md#Prerequisites")?;
-    reader.follow("how-to/own-ca.md#1. Trust both CAs")?;
+    reader.follow("how-to/own-ca.md#1. Store the CA")?;
+    reader.run("! kubectl kraftlet rotate-ca --to events-ca --timeout 15s\n", "waits for User:CN=billing")?;
     reader.follow(NEW_CLIENT_FILES)?;
-    reader.follow("how-to/own-ca.md#2. Issue certificates with the new CA")?;
+    reader.run("! kubectl kraftlet rotate-ca --trusted-outside --timeout 45s\n", "stage 3 of 3")?;
     expect_record(reader)?;
+
     reader.run("cp -r billing old\n", "")?;
     reader.follow(NEW_CLIENT_FILES)?;
-    reader.follow("how-to/own-ca.md#3. Remove the old CA")?;
+    // The client would count as gone only after ten minutes.
+    reader.follow_text(
+        &read_page("how-to/own-ca.md#2. Rotate")?.replace("--to events-ca", "--to events-ca --lock-out all"),
+    )?;
     reader.run("cp root.crt billing/ca.crt\n", "")?;
+    expect_record(reader)?;
+    reader.run(&format!("cd old; ! {CONSUME}\n"), "alert")
+}
+
+/// The backup is from before the change to one's own CA.
+fn restore_old_backup(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader
+        .run("kubectl delete secret kafka.events -n kraftlet-ca; kubectl create -f kraftlet-cas.yaml || true\n", "")?;
+    let renew = "! kubectl kraftlet renew events-0 --wait\n";
+    kafka.context.eventually("the signer waits", || reader.run(renew, "has had a later CA"))?;
     expect_record(reader)?;
     reader.run(&format!("cd old; ! {CONSUME}\n"), "alert")
 }

@@ -1,6 +1,7 @@
 //! Takes one step after the other. After each, all nodes restart, and a person follows the advice of a refusal.
 
 use std::collections::BTreeSet;
+use std::fs;
 
 use anyhow::{Context, Result, bail, ensure};
 use kraftlet::cluster::ClusterIdentity;
@@ -48,8 +49,8 @@ enum StartAttempt {
     },
 }
 
-/// The id, the place of the CA, the CA itself, and a new start.
-const MAX_COMMANDS: usize = 4;
+/// The id, the place of the CA, the CA itself, its age, and a new start.
+const MAX_COMMANDS: usize = 5;
 
 impl<'a, 'b> LifeHistory<'a, 'b> {
     /// Installs a new cluster.
@@ -79,6 +80,12 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             }
             LifeStep::Uninstall => self.uninstall()?,
             LifeStep::Install => self.install()?,
+            LifeStep::RotateCa => return self.rotate_ca(),
+            LifeStep::RestoreEarlierCas => {
+                self.delete(&list_cas(self.kafka)?)?;
+                let copy = &self.copies[1 % self.copies.len()];
+                copy.restore(self.kafka, &copy.cas)?;
+            }
             LifeStep::Delete(subset) => {
                 self.delete(&subset.of([velero::back_up(self.kafka)?, list_cas(self.kafka)?].concat()))?;
             }
@@ -93,6 +100,37 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             }
         }
         self.start_as_advised()
+    }
+
+    /// Ends each stage by its annotation, because `rotate-ca` needs nodes that run.
+    fn rotate_ca(&mut self) -> Result<LifeOutcome> {
+        let outcome = self.start_as_advised()?;
+        if outcome != LifeOutcome::Started {
+            return Ok(outcome);
+        }
+
+        let old = self.copies[0].cluster.trust_anchors.clone();
+        self.checker.forget_keys(&list_cas(self.kafka)?);
+        self.checker.is_ca_ordered = true;
+
+        let secret = format!("secret/{}.events", self.kafka.namespace);
+        let kubectl = |words: &[&str]| self.kafka.cluster.kubectl(&[words, &["-n", "kraftlet-ca"]].concat());
+        let await_annotation = |name: &str, is_set: bool| {
+            wait::until("the signer takes its step", || {
+                let found = kubectl(&["get", &secret, "-o", "jsonpath={.metadata.annotations}"])?;
+                wait::holds(found.contains(name) == is_set, || found)
+            })
+        };
+        kubectl(&["annotate", &secret, "kraftlet.dev/rotate=now"])?;
+        for stage in ["kraftlet.dev/next-trusted-since", "kraftlet.dev/old-until"] {
+            await_annotation(stage, true)?;
+            kubectl(&["annotate", &secret, "--overwrite", &format!("{stage}=2000-01-01T00:00:00Z")])?;
+            await_annotation(stage, false)?;
+        }
+
+        let outcome = self.start_as_advised()?;
+        self.checker.rotations.push([old, self.copies[0].cluster.trust_anchors.clone()]);
+        Ok(outcome)
     }
 
     fn restore_all(&mut self, parts: &[RestoredPart]) -> Result<LifeOutcome> {
@@ -194,6 +232,9 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             return Ok(false);
         }
         self.checker.is_ca_ordered |= command.contains("replace-ca");
+        if command.contains("ca-revision") {
+            self.checker.rotations.clear();
+        }
         if command.contains("kraftlet remove") {
             self.uninstall()?;
             self.checker.forget_keys(&list_cas(self.kafka)?);
@@ -240,6 +281,9 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         match result {
             Ok(trust_anchors) => {
                 let node = StartedCluster { id: pod.disk.cluster_id()?, trust_anchors };
+                let witness = pod.disk.0.join("last-trust-anchors");
+                self.checker.check_not_retired(&node, &fs::read_to_string(&witness).unwrap_or_default())?;
+                fs::write(witness, &node.trust_anchors)?;
                 self.checker.check_ca(&node).map(|()| Ok(node))
             }
             Err(refusal) => Ok(Err(refusal)),

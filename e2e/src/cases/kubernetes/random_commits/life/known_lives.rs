@@ -3,12 +3,14 @@
 use anyhow::Result;
 
 use crate::cases::kubernetes::random_commits::life::history::{LifeHistory, LifeOutcome};
-use crate::cases::kubernetes::random_commits::life::rules::{CA_RULE, KEY_RULE};
+use crate::cases::kubernetes::random_commits::life::rules::{CA_RULE, KEY_RULE, ORIGIN_FILE, RETIRED_RULE};
 use crate::cases::kubernetes::random_commits::life::step::RestoredPart::{Cas, Disks, Git, State, Velero};
 use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPart, Subset};
 
 pub(super) fn regressions(history: &mut LifeHistory<'_, '_>) -> Result<()> {
-    let lives: [(&str, LifeStep, &[&str]); 6] = [
+    let lives: [(&str, LifeStep, &[&str]); 8] = [
+        ("after a rotation", LifeStep::RotateCa, &[]),
+        ("with the retired CA", LifeStep::RestoreEarlierCas, &["ca-revision"]),
         ("without the state", restore(false, &[Disks, Git]), &["patch configmap"]),
         ("with the CAs last", restore(true, &[State, Git, Disks, Cas]), &[]),
         ("by Velero", restore(true, &[Velero, Cas]), &[]),
@@ -39,10 +41,38 @@ pub(super) fn negative_controls(history: &mut LifeHistory<'_, '_>) -> Result<()>
     let kafka = history.release.kafka;
     kafka.cluster.kubectl(&["delete", "secret", "-n", "kraftlet-ca", &format!("{}.events", kafka.namespace)])?;
     expect_violation(history, &LifeStep::Install, KEY_RULE)?;
-    for files in history.copies[0].disks.values_mut() {
-        files.retain(|path, _| !path.ends_with("kraftlet-origin.json"));
-    }
+    remove_notes(history);
     expect_violation(history, &restore(true, &[State, Disks, Git, Cas]), CA_RULE)
+}
+
+/// Only the disks are newer than the CAs. Without their notes, the checker must notice the retired CA.
+pub(super) fn old_backups(history: &mut LifeHistory<'_, '_>) -> Result<()> {
+    let lose_all_but_disks = |history: &mut LifeHistory<'_, '_>| {
+        history.take(&LifeStep::RotateCa)?;
+        let disks = history.copies.remove(0).disks;
+        history.copies[0].disks = disks;
+        anyhow::Ok(())
+    };
+    let step = restore(true, &[Cas, State, Disks, Git]);
+
+    lose_all_but_disks(history)?;
+    history.take(&step)?;
+    let commands = history.advised_commands.join("; ");
+    history.release.kafka.context.verify_observed(
+        "the old CA needs a confirmation",
+        commands.contains("ca-revision"),
+        &commands,
+    )?;
+
+    lose_all_but_disks(history)?;
+    remove_notes(history);
+    expect_violation(history, &step, RETIRED_RULE)
+}
+
+fn remove_notes(history: &mut LifeHistory<'_, '_>) {
+    for files in history.copies[0].disks.values_mut() {
+        files.retain(|path, _| !path.ends_with(ORIGIN_FILE));
+    }
 }
 
 fn expect_violation(history: &mut LifeHistory<'_, '_>, step: &LifeStep, rule: &str) -> Result<()> {

@@ -2,9 +2,10 @@
 //! any of an earlier copy are restored. Webhook, signer and `init` are real. The checker's rules:
 //!
 //! 1. Only a person removes the key of a CA, or gives another CA to a cluster that has run.
-//! 2. `init` changes no file on a disk, and adds none if it refuses.
+//! 2. `init` changes none of Kafka's files, and adds none if it refuses.
 //! 3. A complete restore gives the former id and CA, in any order.
 //! 4. Each refusal has a command, and that command leads out of it.
+//! 5. A disk returns to a retired CA only after a confirmation.
 
 mod step;
 mod disks;
@@ -35,7 +36,9 @@ const STEPS_PER_RELEASE: usize = 15;
 pub(super) fn run_known(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()> {
     let mut history = LifeHistory::begin(ChartRelease::new(kafka, agents, DeliveryTool::Helm, &[])?)?;
     known_lives::regressions(&mut history)?;
-    known_lives::negative_controls(&mut history)
+    known_lives::negative_controls(&mut history)?;
+
+    known_lives::old_backups(&mut LifeHistory::begin(ChartRelease::new(kafka, agents, DeliveryTool::Helm, &[])?)?)
 }
 
 /// A step that breaks a rule ends its release, and the next one begins.

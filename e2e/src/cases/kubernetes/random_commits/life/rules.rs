@@ -12,8 +12,11 @@ use crate::cases::kubernetes::random_commits::objects::text;
 pub(super) const KEY_RULE: &str = "the key of a CA is lost";
 pub(super) const DISK_RULE: &str = "init has changed a disk";
 pub(super) const CA_RULE: &str = "a cluster has got another CA without an order";
+pub(super) const RETIRED_RULE: &str = "a disk has returned to a retired CA without a confirmation";
 pub(super) const RESTORE_RULE: &str = "a complete restore does not give the former cluster";
 pub(super) const ADVICE_RULE: &str = "the advice does not lead out of a refusal";
+
+pub(super) const ORIGIN_FILE: &str = "kraftlet-origin.json";
 
 #[derive(Default)]
 pub(super) struct LifeChecker {
@@ -23,6 +26,8 @@ pub(super) struct LifeChecker {
     anchors: BTreeMap<String, BTreeSet<String>>,
     /// Whether a person has ordered a CA, with which no node has started yet.
     pub is_ca_ordered: bool,
+    /// The trust anchors before and after each rotation. A confirmation clears them.
+    pub rotations: Vec<[String; 2]>,
 }
 
 impl LifeChecker {
@@ -38,6 +43,12 @@ impl LifeChecker {
         self.keys = &self.keys - &keys(deleted);
     }
 
+    /// `former` are the trust anchors with which the disk of the node has last run.
+    pub(super) fn check_not_retired(&self, node: &StartedCluster, former: &str) -> Result<()> {
+        ensure!(!self.rotations.iter().any(|[old, new]| *old == node.trust_anchors && new == former), RETIRED_RULE);
+        Ok(())
+    }
+
     pub(super) fn check_ca(&mut self, node: &StartedCluster) -> Result<()> {
         let is_ordered = std::mem::take(&mut self.is_ca_ordered);
         let known = self.anchors.entry(node.id.clone()).or_default();
@@ -47,9 +58,13 @@ impl LifeChecker {
     }
 }
 
-/// `init` may only add files, and only if it succeeds. A format would give `meta.properties` another directory id.
+/// `init` may only add files and update its note, and only if it succeeds.
+/// A format would give `meta.properties` another directory id.
 pub(super) fn check_disk(before: &DiskFiles, after: &DiskFiles, has_succeeded: bool) -> Result<()> {
-    ensure!(before.iter().all(|(path, content)| after.get(path) == Some(content)), DISK_RULE);
+    ensure!(
+        before.iter().all(|(path, content)| path.ends_with(ORIGIN_FILE) || after.get(path) == Some(content)),
+        DISK_RULE
+    );
     ensure!(has_succeeded || before == after, "{DISK_RULE}, although it has refused");
     Ok(())
 }

@@ -12,6 +12,8 @@ pub(super) enum LifeStep {
     Commit(Commit),
     Uninstall,
     Install,
+    /// All stages, and then a restart. The earlier copies keep the retired CA.
+    RotateCa,
     /// Of the objects in the namespace, with the disks of the claims, and of the cluster's CAs.
     Delete(Subset),
     /// The CAs outlast a namespace, but not their Kubernetes.
@@ -23,6 +25,8 @@ pub(super) enum LifeStep {
         age: usize,
         subset: Subset,
     },
+    /// Replaces the CAs by those of the copy before the last one.
+    RestoreEarlierCas,
     /// Deletes the namespace, and restores the last copy. The pods try to start after each part.
     RestoreAll {
         loses_cas: bool,
@@ -60,12 +64,14 @@ impl LifeStep {
             return Self::Install;
         }
         let subset = Subset::Random { seed: random.u64(..), percent: random.u8(10..100) };
-        match random.u8(..12) {
+        match random.u8(..15) {
             0 => Self::Uninstall,
             1..5 => Self::Delete(subset),
             5 => Self::DeleteNamespace { with_cas: random.bool() },
             6..9 => Self::RestoreSome { age: random.usize(..3), subset },
             9..11 => Self::draw_restore(random),
+            11..13 if is_installed => Self::RotateCa,
+            13 => Self::RestoreEarlierCas,
             _ => {
                 let change = generator.change_among(values, |key| COMMITTED_KEYS.contains(&key.path.as_str()));
                 Self::Commit(Commit { changes: vec![change], ..Commit::default() })
