@@ -5,6 +5,8 @@ external:
   type: LoadBalancer
   loadBalancerSourceRanges: [192.0.2.0/24]
   annotations:
+    external-dns.kubernetes.io/hostname: "{pod}.kafka.example.com"
+    # For ExternalDNS before 0.22.
     external-dns.alpha.kubernetes.io/hostname: "{pod}.kafka.example.com"
 extraListeners:
 - {name: EXTERNAL, port: 9094, for: [clients], advertisedHost: "{pod}.kafka.example.com"}
