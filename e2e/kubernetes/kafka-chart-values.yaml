@@ -86,13 +86,16 @@
 # Access
 - {values: {networkPolicy: {clients: [{podSelector: {app: shop}}]}}, refusal: /networkPolicy/clients/0/podSelector}
 - values:
-    external: {listener: OUT, type: ClusterIP, parentRefs: [{name: kafka}]}
+    external: {listener: OUT, type: ClusterIP, parentRefs: [{name: kafka}, {group: "", kind: Service, name: mesh}]}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "b{nodeId}.example.com", advertisedPort: 443}]
   want:
     Service/events-1-external/spec/type: ClusterIP
     Service/events-1-external/spec/publishNotReadyAddresses: true
     TLSRoute/events-1/spec/hostnames: [b1.example.com]
-    TLSRoute/events-1/spec/rules/0/backendRefs: [{name: events-1-external, port: 9094}]
+    TLSRoute/events-1/spec/rules/0/backendRefs: [{group: "", kind: Service, name: events-1-external, port: 9094, weight: 1}]
+    TLSRoute/events-1/spec/parentRefs:
+    - {group: gateway.networking.k8s.io, kind: Gateway, name: kafka}
+    - {group: "", kind: Service, name: mesh}
 - values:
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]

@@ -19,13 +19,21 @@ metadata:
     kraftlet.dev/serves: pod/{{ .pod }}
     {{- include "kraftlet.kafka.annotations" (list $) | nindent 4 }}
 spec:
+  # The API server adds each group, kind and weight, and Argo CD would show that as a difference.
   parentRefs:
-  {{- toYaml $.Values.external.parentRefs | nindent 2 }}
+  {{- range $.Values.external.parentRefs }}
+  {{- $parent := dict "group" "gateway.networking.k8s.io" "kind" "Gateway" }}
+  {{- range $key, $value := . }}{{ $_ := set $parent $key $value }}{{ end }}
+  {{- list $parent | toYaml | nindent 2 }}
+  {{- end }}
   hostnames:
   - {{ include "kraftlet.kafka.expand" (dict "text" $host "broker" .) | quote }}
   rules:
   - backendRefs:
-    - name: {{ .pod }}-external
+    - group: ""
+      kind: Service
+      name: {{ .pod }}-external
       port: {{ $listener.port }}
+      weight: 1
 {{- end }}
 {{- end }}
