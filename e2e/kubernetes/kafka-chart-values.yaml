@@ -115,6 +115,21 @@
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{27100+nodeId}"}]
     pools: [{roles: [broker, controller], nodeIds: {first: 3000}}]
   want: {Service/events-1-external/spec/ports/0/nodePort: 30101}
+- values:
+    external:
+      listener: OUT
+      type: LoadBalancer
+      annotations: {address: "192.0.2.{41+ordinal}", name: "{ pod }-{nodeId * 010 - 1}", text: '{"a": "b{2}"}'}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "192.0.2.{41+ordinal}"}]
+  want:
+    Service/events-2-external/metadata/annotations/address: 192.0.2.43
+    Service/events-2-external/metadata/annotations/name: events-2-19
+    Service/events-2-external/metadata/annotations/text: '{"a": "b{2}"}'
+    StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null
+- values:
+    external: {listener: OUT, type: LoadBalancer, annotations: {address: "192.0.2.{41+index}"}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
+  warning: "{41+index} in external.annotations.address"
 
 # Kafka's own metrics
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}

@@ -105,7 +105,7 @@ external:
   type: NodePort
   # The node port of a broker is this number plus its node id. If your Kubernetes has node ports above 32767, set lastNodePort too.
   firstNodePort: 30100
-  # {pod}, {ordinal} and {nodeId} in a value are replaced.
+  # {pod}, {ordinal}, {nodeId} and sums such as {41+ordinal} in a value are replaced.
   annotations: {}
   # As in a Service.
   externalTrafficPolicy: ""

@@ -71,9 +71,27 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- toJson $brokers }}
 {{- end }}
 
-{{- /* .text, in which the variables of .broker are replaced. */ -}}
+{{- /* .text, in which the variables of .broker are replaced and sums are calculated. Other braces, as those of JSON, remain. */ -}}
 {{- define "kraftlet.kafka.expand" }}
   {{- $text := .text }}
-  {{- range $variable, $value := .broker }}{{ $text = replace (printf "{%s}" $variable) $value $text }}{{ end }}
+  {{- range $variable, $value := .broker }}{{ $text = regexReplaceAllLiteral (printf `\{ *%s *\}` $variable) $text $value }}{{ end }}
+  {{- $factor := ` *([0-9]+|ordinal|nodeId) *` }}
+  {{- range regexFindAll (printf `\{ *[-+]?%s([-+*]%s)*\}` $factor $factor) $text -1 }}
+    {{- if regexMatch "ordinal|nodeId" . }}
+      {{- $sum := trimAll "{}" . | nospace | replace "ordinal" $.broker.ordinal | replace "nodeId" $.broker.nodeId }}
+      {{- $text = replace . (include "kraftlet.kafka.calculate" $sum) $text }}
+    {{- end }}
+  {{- end }}
   {{- $text }}
+{{- end }}
+
+{{- /* The value of a sum of products, such as 41+2*10-1. */ -}}
+{{- define "kraftlet.kafka.calculate" }}
+  {{- $sum := 0 }}
+  {{- range replace "-" "+-" . | splitList "+" | compact }}
+    {{- $product := 1 }}
+    {{- range splitList "*" . }}{{ $product = mul $product (atoi .) }}{{ end }}
+    {{- $sum = add $sum $product }}
+  {{- end }}
+  {{- $sum }}
 {{- end }}

@@ -25,6 +25,13 @@ metrics.podMonitor.labels, without metrics.podMonitor.enabled
 external.firstNodePort and external.lastNodePort, without node ports
     {{- end }}
   {{- end }}
+  {{- with $broker := include "kraftlet.kafka.externalBrokers" . | fromJsonArray | first }}
+    {{- range $key, $text := $.Values.external.annotations }}
+      {{- with include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker) | regexFind `\{[-+*/% \w]*[A-Za-z][-+*/% \w]*\}` }}
+{{ . }} in external.annotations.{{ $key }}, which stays as it is; want {pod}, {ordinal}, {nodeId}, or a sum such as {41+ordinal}
+      {{- end }}
+    {{- end }}
+  {{- end }}
   {{- if and .Values.image.registry (.Values.global).imageRegistry }}
 image.registry, beside global.imageRegistry
   {{- end }}
