@@ -130,6 +130,21 @@
     external: {listener: OUT, type: LoadBalancer, annotations: {address: "192.0.2.{41+index}"}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
   warning: "{41+index} in external.annotations.address"
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
+    networkPolicy: {clients: [{podSelector: {}}], extraIngress: [{ports: [{port: 8080}]}]}
+  warning: networkPolicy.clients admits only pods to port 9094
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
+    networkPolicy: {clients: [{podSelector: {}}, {ipBlock: {cidr: 192.0.2.0/24}}]}
+  want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
+    networkPolicy: {clients: [{podSelector: {}}], extraIngress: [{ports: [{port: 9094}]}]}
+  want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
 
 # Kafka's own metrics
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}

@@ -93,6 +93,7 @@ extraContainers: []
 networkPolicy:
   enabled: true
   # The peers that may connect to the listeners for clients; by default all. They also need a certificate or a login.
+  # Node ports and load balancers need an ipBlock: the clients with externalTrafficPolicy Local, or else the machines. A gateway needs its pods.
   clients: []
   # Further rules, as for the ports of extraContainers.
   extraIngress: []

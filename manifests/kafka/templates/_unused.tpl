@@ -13,6 +13,8 @@ global.{{ $key }}, in this chart
     {{- if or .Values.networkPolicy.clients .Values.networkPolicy.extraIngress (ne (toString .Values.metrics.namespace) "monitoring") }}
 networkPolicy.clients, networkPolicy.extraIngress and metrics.namespace, without networkPolicy.enabled
     {{- end }}
+  {{- else if and .Values.external.listener (ne (toString .Values.external.type) "ClusterIP") }}
+    {{- include "kraftlet.kafka.closedExternalPort" . }}
   {{- end }}
   {{- if and .Values.metrics.jmxFrom (not .Values.metrics.jmx) }}
 metrics.jmxFrom, without metrics.jmx
@@ -65,5 +67,25 @@ nameOverride, beside fullnameOverride
     {{- if not (hasKey . "labelSelector") }}
 topologySpreadConstraints, without a labelSelector such as {matchLabels: {pool: {{ $.pool.statefulSet -}} }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* The selectors of a NetworkPolicy match only pods. */ -}}
+{{- define "kraftlet.kafka.closedExternalPort" }}
+  {{- $port := int (include "kraftlet.kafka.externalListener" . | fromJson).port }}
+  {{- $isOpen := false }}
+  {{- range append (.Values.networkPolicy.extraIngress | default list) (dict "from" .Values.networkPolicy.clients) }}
+    {{- $hasPort := empty .ports }}
+    {{- range .ports }}
+      {{- if or (not .port) (and (le (int .port) $port) (le $port (int (.endPort | default .port)))) }}{{ $hasPort = true }}{{ end }}
+    {{- end }}
+    {{- $hasAddresses := empty .from }}
+    {{- range .from }}
+      {{- if .ipBlock }}{{ $hasAddresses = true }}{{ end }}
+    {{- end }}
+    {{- if and $hasPort $hasAddresses }}{{ $isOpen = true }}{{ end }}
+  {{- end }}
+  {{- if not $isOpen }}
+external.listener, for clients outside Kubernetes, because networkPolicy.clients admits only pods to port {{ $port }}; add an ipBlock there
   {{- end }}
 {{- end }}
