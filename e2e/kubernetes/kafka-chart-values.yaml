@@ -82,6 +82,23 @@
 - {values: {extraContainers: [{name: kraftlet, image: a}]}, refusal: a second container kraftlet}
 - values: {extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [], resources: {}}}]}
   refusal: no container mounts the claim b
+- values:
+    extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+    volumeMounts: [{name: b, mountPath: /var/lib/kafka/extra}]
+  warning: b of extraVolumeClaimTemplates, in events
+- values:
+    extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+    volumeMounts: [{name: b, mountPath: /data}]
+  warning: b of extraVolumeClaimTemplates, in events
+- values:
+    extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+    volumeMounts: [{name: b, mountPath: /opt/kafka/logs}]
+  want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- values:
+    extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
+    volumeMounts: [{name: b, mountPath: /dumps/}]
+    env: [{name: KAFKA_OPTS, value: "-XX:HeapDumpPath=/dumps"}]
+  want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
 
 # Access
 - {values: {networkPolicy: {clients: [{podSelector: {app: shop}}]}}, refusal: /networkPolicy/clients/0/podSelector}

@@ -65,7 +65,7 @@ resources: {}
 # The class "-" means none.
 storage: 10Gi
 storageClassName: ""
-# Further disks, as in examples/two-disks.yaml.
+# Further disks. Kafka uses those in settings.storage.logDirs, as in examples/two-disks.yaml.
 extraVolumeClaimTemplates: []
 
 nodeSelector: {}

@@ -8,6 +8,7 @@ global.{{ $key }}, in this chart
   {{- end }}
   {{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
     {{- include "kraftlet.kafka.unusedInPool" (dict "common" $.Values "pool" .) }}
+    {{- include "kraftlet.kafka.unusedDisks" (dict "settings" $.Values.settings "pool" .) }}
   {{- end }}
   {{- if not .Values.networkPolicy.enabled }}
     {{- if or .Values.networkPolicy.clients .Values.networkPolicy.extraIngress (ne (toString .Values.metrics.namespace) "monitoring") }}
@@ -87,5 +88,25 @@ topologySpreadConstraints, without a labelSelector such as {matchLabels: {pool: 
   {{- end }}
   {{- if not $isOpen }}
 external.listener, for clients outside Kubernetes, because networkPolicy.clients admits only pods to port {{ $port }}; add an ipBlock there
+  {{- end }}
+{{- end }}
+
+{{- /* The further claims that only Kafka mounts, at a path that no setting or variable names. */ -}}
+{{- define "kraftlet.kafka.unusedDisks" }}
+  {{- $logDirs := (.settings.storage).logDirs | default "/var/lib/kafka/data/log" }}
+  {{- $configuration := list $logDirs .settings .pool.env | toJson }}
+  {{- $used := list }}
+  {{- range concat (.pool.initContainers | default list) (.pool.extraContainers | default list) }}
+    {{- range .volumeMounts }}{{ $used = append $used .name }}{{ end }}
+  {{- end }}
+  {{- range .pool.volumeMounts }}
+    {{- $path := clean .mountPath }}
+    {{- $isOfImage := regexMatch "^/(tmp|etc|usr|var/log|opt/(bitnami/)?kafka/(logs|libs|config))(/|$)" $path }}
+    {{- if or $isOfImage (regexMatch (printf `[^\w]%s[^-.\w]` (regexQuoteMeta $path)) $configuration) }}{{ $used = append $used .name }}{{ end }}
+  {{- end }}
+  {{- range .pool.extraVolumeClaimTemplates }}
+    {{- if not (has .metadata.name $used) }}
+{{ .metadata.name }} of extraVolumeClaimTemplates, in {{ $.pool.statefulSet }}, because no setting names its mount; add a folder in it to settings.storage.logDirs
+    {{- end }}
   {{- end }}
 {{- end }}
