@@ -110,6 +110,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
             ValuesCase::Warned { values, warning } => chart.verify_warning(&values.to_string(), &warning)?,
         }
     }
+    chart.verify_keys_without_entries()?;
     chart.verify_as_dependency()?;
     let before = chart.pod_templates("]")?;
     for (values, want) in CHANGES {
@@ -153,6 +154,20 @@ impl KafkaChart<'_> {
         let warnings = output.lines().filter(|line| line.starts_with("warning: "));
         let others = Vec::from_iter(warnings.filter(|line| !line.contains("webhook")));
         self.context.verify_observed(&format!("{name} causes no warning"), others.is_empty(), others.join("\n"))
+    }
+
+    /// A list or a map is null after its last entry was commented out.
+    fn verify_keys_without_entries(&self) -> Result<()> {
+        let defaults = fs::read_to_string(repository().join("manifests/kafka/values.yaml"))?;
+        let common = defaults.replace(": []\n", ":\n").replace(": {}\n", ":\n");
+        let in_pool = "pools: [{roles: [broker, controller], env: null, podLabels: null, resources: {limits: null}}]";
+
+        let want = self.render("{}")?;
+        for values in [common.as_str(), in_pool] {
+            let found = self.render(values)?;
+            self.context.verify_observed("keys without entries change nothing", found == want, &found)?;
+        }
+        Ok(())
     }
 
     /// The parent has the objects and the templates of `helm create kafka`.

@@ -4,6 +4,11 @@
   {{- range .Values.pools }}
     {{- $pool := omit $.Values "settings" "pools" "global" }}
     {{- range $key, $own := . }}{{ $_ := set $pool $key $own }}{{ end }}
+    {{- /* A key without entries is null in a pool, and Helm removes it from the common values. */}}
+    {{- range list "nodeSelector" "podLabels" "podAnnotations" "annotations" "podSecurityContext" "securityContext" }}
+      {{- $_ := set $pool . (get $pool . | default dict) }}
+    {{- end }}
+    {{- $_ := set $pool "agentResources" (include "kraftlet.kafka.withoutNulls" $pool.agentResources | fromJson) }}
     {{- $resources := mergeOverwrite (include "kraftlet.kafka.resources" $.Values | fromJson) (include "kraftlet.kafka.resources" . | fromJson) }}
     {{- $_ := set $pool "resources" $resources }}
     {{- $_ := set $pool "statefulSet" (list (include "kraftlet.kafka.fullname" $) .name | compact | join "-") }}
@@ -14,7 +19,7 @@
 
 {{- /* `resources`, `cpu` and `memory` of the values or of a pool, as the resources of a container in JSON. */ -}}
 {{- define "kraftlet.kafka.resources" }}
-  {{- $resources := deepCopy (.resources | default dict) }}
+  {{- $resources := include "kraftlet.kafka.withoutNulls" .resources | fromJson }}
   {{- with coalesce ($resources.limits).memory ($resources.requests).memory .memory }}
     {{- $resources = merge $resources (dict "requests" (dict "memory" .) "limits" (dict "memory" .)) }}
   {{- end }}
@@ -22,4 +27,13 @@
     {{- $resources = merge $resources (dict "requests" (dict "cpu" (toString .))) }}
   {{- end }}
   {{- toJson $resources }}
+{{- end }}
+
+{{- /* A map as JSON, without its keys that are null. */ -}}
+{{- define "kraftlet.kafka.withoutNulls" }}
+  {{- $map := dict }}
+  {{- range $key, $value := . }}
+    {{- if not (kindIs "invalid" $value) }}{{ $_ := set $map $key $value }}{{ end }}
+  {{- end }}
+  {{- toJson $map }}
 {{- end }}

@@ -46,7 +46,7 @@ nameOverride, beside fullnameOverride
 {{- define "kraftlet.kafka.unusedInPool" }}
   {{- range $value := list "nodeSelector" "podLabels" "podAnnotations" "annotations" "podSecurityContext" "securityContext" }}
     {{- $own := get $.pool $value }}
-    {{- range $key, $_ := get $.common $value }}
+    {{- range $key, $_ := get $.common $value | default dict }}
       {{- if and $own (not (hasKey $own $key)) }}
 {{ $value }}.{{ $key }}, in {{ $.pool.statefulSet }}, whose own {{ $value }} replaces it; repeat it there, or move it to the other pools
       {{- end }}
