@@ -59,6 +59,8 @@
 - {values: {resources: {limits: {cpu: 0.4}}}, refusal: requests 500m of cpu}
 - {values: {resources: {requests: {memory: 1Gi}, limits: {memory: 1G}}}, refusal: requests 1Gi of memory}
 - {values: {memory: 2Gi, resources: {limits: {memory: 3Gi}}}, refusal: memory has no effect}
+- values: {envFrom: [{configMapRef: {name: jvm}}], env: [{name: KAFKA_HEAP_OPTS, valueFrom: {configMapKeyRef: {name: jvm, key: heap}}}]}
+  want: {POD/spec/containers/0/env/0/valueFrom/configMapKeyRef/key: heap, POD/spec/containers/0/env/1/name: CLASSPATH}
 
 # Pools, containers and disks
 - values: {podAnnotations: {kraftlet.dev/user: assigned}, pools: [{roles: [broker, controller], podAnnotations: {a: b}}]}

@@ -83,6 +83,7 @@ podSecurityContext: {}
 securityContext: {}
 # For Kafka's container. kraftlet's containers get the variables and mounts that the settings need.
 env: []
+# Set KAFKA_HEAP_OPTS, CLASSPATH, and with metrics.jmx KAFKA_OPTS in `env`. The chart and kraftlet set them there, which hides those of envFrom.
 envFrom: []
 volumes: []
 volumeMounts: []

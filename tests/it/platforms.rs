@@ -326,3 +326,13 @@ fn pod_without_an_owner_is_admitted_only_from_a_backup() {
         }
     }
 }
+
+#[test]
+fn chart_names_the_variables_that_hide_those_of_env_from() {
+    let values = fs::read_to_string("manifests/kafka/values.yaml").unwrap();
+    let comment = values.lines().take_while(|line| !line.starts_with("envFrom:")).last().unwrap();
+
+    for name in ["KAFKA_HEAP_OPTS", "CLASSPATH", "KAFKA_OPTS"] {
+        assert!(comment.contains(name), "{name} is not in: {comment}");
+    }
+}
