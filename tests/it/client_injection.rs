@@ -166,3 +166,16 @@ fn manifests_of_any_kind_are_injected_and_restored() {
     let opted_out = CRON_JOB.replace("prod/events", "'false'");
     assert_eq!(inject(&opted_out, &usual), opted_out);
 }
+
+#[test]
+fn scheduled_restart_covers_each_kind_with_a_rollout() {
+    let text = std::fs::read_to_string("manifests/examples/application/restart.yaml").unwrap();
+    let objects = Vec::from_iter(text.split("---\n").map(parse));
+    let role = objects.iter().find(|object| object["kind"] == "Role").unwrap();
+    let job = objects.iter().find(|object| object["kind"] == "CronJob").unwrap();
+    let command = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["command"];
+
+    let kinds = ["deployments", "statefulsets", "daemonsets"];
+    assert_eq!(role["rules"][0]["resources"], json!(kinds));
+    assert_eq!(command[3], kinds.join(","));
+}

@@ -10,7 +10,7 @@ metadata:
   name: restart-kafka-clients
 rules:
 - apiGroups: [apps]
-  resources: [deployments, statefulsets]
+  resources: [deployments, statefulsets, daemonsets]
   verbs: [list, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -45,7 +45,7 @@ spec:
             - kubectl
             - rollout
             - restart
-            - deployments,statefulsets
+            - deployments,statefulsets,daemonsets
             - --selector=restart-for-certificate=true
             # Flux undoes the changes of a manager whose name begins with kubectl.
             - --field-manager=restart-kafka-clients
