@@ -164,6 +164,8 @@
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
     networkPolicy: {clients: [{podSelector: {}}], extraIngress: [{ports: [{port: 9094}]}]}
   want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- values: {settings: {clients: {allow: [{namespace: kube-system, serviceAccount: shipper, produce: [logs]}]}}}
+  warning: the namespace kube-system, where the webhook adds no sidecar
 
 # Kafka's own metrics
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}

@@ -18,6 +18,9 @@ use crate::kubernetes::text;
 /// The API server passes on at most 4096 characters of warnings.
 const MAX_WARNINGS: usize = 16;
 
+/// The `namespaceSelector` of the webhook for pods excludes these (manifests/chart/templates/mutating-webhooks.yaml).
+const NAMESPACES_WITHOUT_WEBHOOK: [&str; 3] = ["kube-system", "kube-node-lease", "kraftlet-system"];
+
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// For the settings alone. Pools with the same roles have the same properties.
@@ -28,6 +31,7 @@ pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let mut known = BTreeSet::new();
     let of_design = cluster::design_warnings(cluster).into_iter().map(|finding| finding.with_reason());
     let warnings = pools.flat_map(of_pool).chain(of_design).chain(external_name_warnings(cluster, namespace));
+    let warnings = warnings.chain(client_namespace_warning(cluster));
     warnings.filter(|warning| known.insert(warning.clone())).take(MAX_WARNINGS).collect()
 }
 
@@ -77,8 +81,18 @@ pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, name
     };
     let mut warnings = cluster::pool_warnings(cluster, pool, namespace.unwrap_or("default"), lines, unseen);
     warnings.extend(oauth_url_warning(&kafka, cluster, pool));
+    warnings.extend(client_namespace_warning(cluster));
     warnings.truncate(MAX_WARNINGS);
     warnings
+}
+
+fn client_namespace_warning(cluster: &Cluster) -> Option<String> {
+    let namespaces = cluster.clients.as_ref()?.namespaces();
+    let skipped = namespaces.into_iter().find(|name| NAMESPACES_WITHOUT_WEBHOOK.contains(name))?;
+    Some(format!(
+        "clients.allow has the namespace {skipped}, where the webhook adds no sidecar; want the application in another \
+         namespace, or its manifest from kraftlet inject --signer-ca"
+    ))
 }
 
 /// Kafka 4 reads keys only from addresses that a system property of the JVM lists, and otherwise does not start.
