@@ -187,3 +187,7 @@
     ConfigMap/events/metadata/annotations/kraftlet.dev~1stopped: "true"
 - {values: {pools: [{roles: [broker, controller], stopped: true}]}, refusal: stopped}
 - {values: {stopped: "false"}, refusal: stopped}
+
+# Properties
+- values: {settings: {strictProperties: true, properties: {all: {max.request.size: 8000000}}}}
+  warning: it is a key of clients, and brokers have message.max.bytes

@@ -106,14 +106,15 @@ impl<'a> KafkaRulesCheck<'a> {
 }
 
 /// A message for each line that keeps the node from starting, with the line's origin. With `strict_properties` (the
-/// setting of that name) these include the lines for which [`ignored_properties`] returns a warning.
+/// setting of that name) these include the lines whose key is misspelt, removed or too new.
 pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict_properties: bool) -> Vec<String> {
     let is_refused = |effect: &ConfigLineEffect| match effect {
         ConfigLineEffect::InvalidValue(_) => true,
         ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) | ConfigLineEffect::Misspelt(_) => {
             strict_properties
         }
-        ConfigLineEffect::Used | ConfigLineEffect::Unknown => false,
+        // A plug-in may read a key of clients.
+        ConfigLineEffect::Used | ConfigLineEffect::Misplaced { .. } | ConfigLineEffect::Unknown => false,
     };
     messages(lines, version).filter(|(effect, _)| is_refused(effect)).map(|(_, message)| message).collect()
 }
@@ -122,9 +123,10 @@ pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict
 pub(crate) fn ignored_findings(lines: &[PropertyLine], version: KafkaVersion) -> Vec<Finding> {
     let ignored = messages(lines, version).filter_map(|(effect, message)| match effect {
         ConfigLineEffect::Used | ConfigLineEffect::InvalidValue(_) => None,
-        ConfigLineEffect::Removed { .. } | ConfigLineEffect::NeedsRelease(_) | ConfigLineEffect::Misspelt(_) => {
-            Some(Finding::warning(Reason::PropertiesUnused, message))
-        }
+        ConfigLineEffect::Removed { .. }
+        | ConfigLineEffect::NeedsRelease(_)
+        | ConfigLineEffect::Misspelt(_)
+        | ConfigLineEffect::Misplaced { .. } => Some(Finding::warning(Reason::PropertiesUnused, message)),
         ConfigLineEffect::Unknown => Some(Finding::note(Reason::PropertiesUnused, message)),
     });
     ignored.collect()
@@ -156,6 +158,10 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
             }
             ConfigLineEffect::NeedsRelease(release) => format!("{ignored}; it needs Kafka {release} or newer"),
             ConfigLineEffect::Misspelt(nearest) => format!("{ignored}; did you mean {nearest}?"),
+            ConfigLineEffect::Misplaced { owners, instead: None } => format!("{ignored}; it is a key of {owners}"),
+            ConfigLineEffect::Misplaced { owners, instead: Some(instead) } => {
+                format!("{ignored}; it is a key of {owners}, and brokers have {instead}")
+            }
             ConfigLineEffect::Unknown => format!("{ignored}; it is kept for plug-ins"),
         };
         Some((effect, finding::truncated_message(&format!("{} ({}): {message}", line.key, line.origin))))

@@ -89,10 +89,13 @@ pub fn pool_warnings(
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
     warnings.extend(property_readers::misplaced_properties(cluster, &[]).iter().map(render));
-    if !cluster.strict_properties {
-        let ignored = kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version);
-        let ignored = ignored.into_iter().filter(|finding| finding.severity == Severity::Warning);
-        warnings.extend(ignored.map(|finding| finding.message));
+
+    for ignored in kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version) {
+        // With `strictProperties`, most of these are among the refusals.
+        let is_reported = checked.findings.iter().any(|finding| finding.message == ignored.message);
+        if ignored.severity == Severity::Warning && !is_reported {
+            warnings.push(ignored.message);
+        }
     }
     warnings
 }

@@ -71,6 +71,16 @@ fn properties_for_a_role_without_a_pool_are_a_warning() {
 }
 
 #[test]
+fn key_of_clients_or_topics_is_a_warning() {
+    for settings in ["", "strictProperties: true\n"] {
+        check(settings, "max.request.size=8000000", &[("warning", "of clients, and brokers have message.max.bytes")]);
+        check(settings, "auto.offset.reset=earliest", &[("warning", "it is a key of clients")]);
+        check(settings, "segment.ms=60000", &[("warning", "of topics, and brokers have log.roll.ms")]);
+        check(settings, "message.max.bytes=8000000\nplugin.max.request.size=1", &[]);
+    }
+}
+
+#[test]
 fn key_that_misses_its_readers_is_named() {
     let dedicated = ["controller", "broker"];
     let mixed = ["broker, controller", "broker"];

@@ -24,6 +24,13 @@ pub enum ConfigLineEffect {
     NeedsRelease(&'static str),
     /// Kafka ignores the key. It is similar to this one, which Kafka defines.
     Misspelt(String),
+    /// Kafka ignores the key, because it is not one of brokers.
+    Misplaced {
+        /// `clients` or `topics`.
+        owners: &'static str,
+        /// The broker's key for the same purpose.
+        instead: Option<&'static str>,
+    },
     /// Kafka ignores the key. It is not similar to any key that Kafka defines, so a plug-in may read it.
     Unknown,
 }
@@ -42,6 +49,10 @@ pub struct ConfigKey {
 }
 
 const TABLE: &str = include_str!("config_names.tsv");
+
+/// The keys that only ProducerConfig, ConsumerConfig or LogConfig of Kafka 4.4 define, each with the fields of
+/// [`ConfigLineEffect::Misplaced`]. Those with which a plug-in may connect, such as `bootstrap.servers`, are left out.
+const OTHER_TABLE: &str = include_str!("other_config_names.tsv");
 
 /// Keys and prefixes of keys that are not in the broker's ConfigDef of every release, but are read by other parts: by
 /// StandardAuthorizer, AbstractConfig (KIP-297), metrics reporters (KIP-606), plug-ins of tiered storage (KIP-405),
@@ -79,7 +90,10 @@ const REPLACEMENTS: &[(&str, &str)] = &[
 /// What Kafka does with `key` and `value`. A value with a variable of a config provider (KIP-297) is not checked.
 pub fn config_line_effect(version: KafkaVersion, key: &str, value: &str) -> ConfigLineEffect {
     let without_listener = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'));
-    let Some((_, rest)) = without_listener else { return effect_of_name(version, key, value) };
+    let Some((_, rest)) = without_listener else {
+        let effect = effect_of_name(version, key, value);
+        return if effect == ConfigLineEffect::Unknown { effect_of_other_key(key) } else { effect };
+    };
     // A SASL mechanism may be between listener and name (AbstractConfig.valuesWithPrefixOverride).
     let mut found = None;
     for name in [rest, rest.split_once('.').map_or(rest, |(_, name)| name)] {
@@ -138,6 +152,16 @@ fn effect_of_name(version: KafkaVersion, name: &str, value: &str) -> ConfigLineE
         return ConfigLineEffect::Removed { release: last.until, instead };
     }
     most_similar_key(version, name).map_or(ConfigLineEffect::Unknown, |key| ConfigLineEffect::Misspelt(key.to_owned()))
+}
+
+fn effect_of_other_key(key: &str) -> ConfigLineEffect {
+    for line in OTHER_TABLE.lines() {
+        let mut cells = line.split('\t');
+        if cells.next() == Some(key) {
+            return ConfigLineEffect::Misplaced { owners: cells.next().unwrap_or_default(), instead: cells.next() };
+        }
+    }
+    ConfigLineEffect::Unknown
 }
 
 /// Each line of `server.properties` is looked up, so most lines of the table are not split.
