@@ -14,7 +14,7 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::removal::RemovalPlan;
 use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
-use crate::inject::{agent_containers, agent_resources, injection_request, volume_lists};
+use crate::inject::{agent_containers, agent_resources, injection_request, mesh, volume_lists};
 use crate::kubernetes::{
     CLIENT_ANNOTATION, CLIENT_CONTAINERS_ANNOTATION, CLIENT_FOLDER, CLIENT_INIT_CONTAINER, CLIENT_REPORT_FOLDER,
     CLIENT_SIDECAR_CONTAINER, INJECT_ANNOTATION, RESOURCES_ANNOTATION, SettingsReference, annotation, has_named, list,
@@ -74,7 +74,8 @@ pub(crate) fn plan(pod: &Value, config: &InjectionConfig, reinjection: Reinjecti
         check_names(pod)?;
         add(&mut patch, config, &resources);
     }
-    Ok(InjectionPlan { operations: patch.operations, warnings: injection_request::unknown_annotation_warnings(pod) })
+    patch.warnings.extend(injection_request::unknown_annotation_warnings(pod));
+    Ok(InjectionPlan { operations: patch.operations, warnings: patch.warnings })
 }
 
 /// `None` if the pod was not injected.
@@ -137,7 +138,10 @@ fn check_names(pod: &Value) -> Result<(), InjectionRefusal> {
 fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value) {
     let pod = patch.pod;
     let chosen = annotation(pod, CLIENT_CONTAINERS_ANNOTATION);
-    let gets_files = |container: &Value| chosen.is_none_or(|names| lists(names, name(container)));
+    let gets_files = |container: &Value| match chosen {
+        Some(names) => lists(names, name(container)),
+        None => !mesh::is_mesh_container(name(container)),
+    };
     let mounts = [mount(FILES_VOLUME, CLIENT_FOLDER, true), mount(REPORT_VOLUME, CLIENT_REPORT_FOLDER, false)];
     for (index, container) in spec_list(pod, "containers").iter().enumerate() {
         if gets_files(container) {
@@ -155,6 +159,8 @@ fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value) {
         }
     }
     init_containers.splice(position..position, own_containers(pod, config, resources));
+    mesh::start_init_before_redirection(&mut init_containers, CLIENT_INIT_CONTAINER);
+    patch.warnings.extend(mesh::init_network_warning(pod, &init_containers, CLIENT_INIT_CONTAINER));
     patch.set("/spec", "initContainers", init_containers.into());
     // The key is in memory. The application may run as any user, so the token keeps its default mode too.
     let in_memory = |name: &str| json!({"name": name, "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}});
@@ -165,7 +171,14 @@ fn add(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value) {
 }
 
 fn update(patch: &mut PodPatch<'_>, config: &InjectionConfig, resources: &Value, reinjection: Reinjection) {
-    let containers = spec_list(patch.pod, "initContainers").iter().enumerate();
+    // The webhook of a service mesh may have added its containers since the injection.
+    let mut init_containers = spec_list(patch.pod, "initContainers").to_vec();
+    if mesh::start_init_before_redirection(&mut init_containers, CLIENT_INIT_CONTAINER) {
+        patch.set("/spec", "initContainers", init_containers.clone().into());
+    }
+    patch.warnings.extend(mesh::init_network_warning(patch.pod, &init_containers, CLIENT_INIT_CONTAINER));
+
+    let containers = init_containers.iter().enumerate();
     for (index, container) in containers.filter(|(_, container)| CONTAINERS.contains(&name(container))) {
         let pointer = format!("/spec/initContainers/{index}");
         if reinjection == Reinjection::ReplaceWithImage && text(container, "image") != Some(&config.image) {

@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::kubernetes::{INIT_CONTAINER, annotation, annotation_lists, has_named, list, text};
+use crate::kubernetes::{annotation, annotation_lists, has_named, list, text};
 use crate::workloads::{ISTIO_PROXY, LINKERD_PROXY};
 
 struct ServiceMesh {
@@ -39,6 +39,10 @@ const MESHES: [ServiceMesh; 2] = [ISTIO, LINKERD];
 
 const ISTIO_INBOUND_EXCLUSIONS: &str = "traffic.sidecar.istio.io/excludeInboundPorts";
 
+pub(crate) fn is_mesh_container(name: &str) -> bool {
+    MESHES.iter().any(|mesh| [mesh.proxy, mesh.redirection, mesh.cni_check].contains(&name))
+}
+
 pub(crate) fn is_redirection(container: &Value) -> bool {
     MESHES.iter().any(|mesh| text(container, "name") == Some(mesh.redirection))
 }
@@ -48,12 +52,11 @@ pub(crate) fn is_rewritten_probe(probe: &Value) -> bool {
     probe.pointer("/httpGet/path").and_then(Value::as_str).is_some_and(|path| path.starts_with("/app-health/"))
 }
 
-/// Moves `init` before a redirection whose proxy starts later. Returns whether the order has changed.
-pub(crate) fn start_init_before_redirection(init_containers: &mut Vec<Value>) -> bool {
-    let position = |name: &str| init_containers.iter().position(|one| text(one, "name") == Some(name));
-    let late_proxies = MESHES.iter().filter(|mesh| position(mesh.proxy).is_none());
-    let redirection = late_proxies.filter_map(|mesh| position(mesh.redirection)).min();
-    match redirection.zip(position(INIT_CONTAINER)) {
+/// Moves the container `init` before a redirection whose proxy starts later. Returns whether the order has changed.
+pub(crate) fn start_init_before_redirection(init_containers: &mut Vec<Value>, init: &str) -> bool {
+    let late_proxies = MESHES.iter().filter(|mesh| !starts_before(init_containers, mesh.proxy, init));
+    let redirection = late_proxies.filter_map(|mesh| position(init_containers, mesh.redirection)).min();
+    match redirection.zip(position(init_containers, init)) {
         Some((redirection, init)) if redirection < init => {
             let moved = init_containers.remove(init);
             init_containers.insert(redirection, moved);
@@ -63,16 +66,18 @@ pub(crate) fn start_init_before_redirection(init_containers: &mut Vec<Value>) ->
     }
 }
 
-/// A warning if no order of the containers gives `init` a network.
-pub(crate) fn init_network_warning(pod: &Value) -> Option<String> {
-    let init_containers = list(pod.get("spec"), "initContainers");
+/// A warning if a CNI plug-in leaves the container `init` without a network. If it is not in the list, it will be last.
+pub(crate) fn init_network_warning(pod: &Value, init_containers: &[Value], init: &str) -> Option<String> {
     let mesh = MESHES.iter().find(|mesh| {
         has_named(init_containers, mesh.cni_check)
-            && !has_named(init_containers, mesh.proxy)
+            && !starts_before(init_containers, mesh.proxy, init)
             && annotation(pod, mesh.outbound_exclusions).is_none()
     })?;
-    let problem = format!("{INIT_CONTAINER} has no network, because {} starts after it", mesh.proxy);
-    Some(format!("{problem}; want the proxy as a native sidecar, or the annotation {}", mesh.outbound_exclusions))
+    let problem = format!("{init} has no network, because {} starts after it", mesh.proxy);
+    Some(format!(
+        "{problem}; want the proxy as a native sidecar before it, or the annotation {}",
+        mesh.outbound_exclusions
+    ))
 }
 
 /// A warning if Istio intercepts the agent's port. Istio rewrites only probes that exist before kraftlet's webhook runs.
@@ -85,4 +90,13 @@ pub(crate) fn agent_port_warning(pod: &Value, port: u16) -> Option<String> {
     }
     let problem = format!("with strict mutual TLS, Istio rejects probes and kraftlet's webhook on port {port}");
     Some(format!("{problem}; want it in the annotation {ISTIO_INBOUND_EXCLUSIONS}"))
+}
+
+fn starts_before(init_containers: &[Value], first: &str, second: &str) -> bool {
+    let names = init_containers.iter().filter_map(|container| text(container, "name"));
+    names.take_while(|name| *name != second).any(|name| name == first)
+}
+
+fn position(containers: &[Value], name: &str) -> Option<usize> {
+    containers.iter().position(|container| text(container, "name") == Some(name))
 }

@@ -18,8 +18,8 @@ use crate::inject::{
 };
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
-    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INJECTED_ANNOTATION, RUN_VOLUME, SECRETS_ANNOTATION, SIDECAR_CONTAINER,
-    annotation, annotation_lists, has_named, list, object_name, text,
+    CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INIT_CONTAINER, INJECTED_ANNOTATION, RUN_VOLUME, SECRETS_ANNOTATION,
+    SIDECAR_CONTAINER, annotation, annotation_lists, has_named, list, object_name, text,
 };
 use crate::workloads::KafkaContainerMatch;
 use crate::{cluster, health};
@@ -97,7 +97,8 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
     kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;
     mount::check_image_volumes(&mut kafka, cluster)?;
     kafka.patch.warnings.extend(release_warning(&kafka, cluster));
-    kafka.patch.warnings.extend(mesh::init_network_warning(pod));
+    let init_containers = list(pod.get("spec"), "initContainers");
+    kafka.patch.warnings.extend(mesh::init_network_warning(pod, init_containers, INIT_CONTAINER));
     let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
     add_items(&mut kafka.patch, "volumes", volumes);
     volume_lists::add(&mut kafka.patch, VOLUMES_WITHOUT_BACKUP, &[RUN_VOLUME]);
@@ -281,7 +282,7 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
         }
     }
     all.extend(missing.iter().cloned());
-    let is_reordered = key == "initContainers" && mesh::start_init_before_redirection(&mut all);
+    let is_reordered = key == "initContainers" && mesh::start_init_before_redirection(&mut all, INIT_CONTAINER);
     if repaired.is_empty() && !is_reordered {
         missing.into_iter().for_each(|item| patch.push("/spec", key, item));
     } else {

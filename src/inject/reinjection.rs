@@ -139,7 +139,7 @@ fn keep_additions(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>
         user_additions::keep_order(spec, earlier_spec, key);
     }
     if let Some(Value::Array(init_containers)) = spec.get_mut("initContainers") {
-        mesh::start_init_before_redirection(init_containers);
+        mesh::start_init_before_redirection(init_containers, INIT_CONTAINER);
     }
 }
 

@@ -97,6 +97,50 @@ fn files_exist_before_the_first_container_that_gets_them() {
 }
 
 #[test]
+fn certificate_is_fetched_while_a_meshed_pod_has_a_network() {
+    let config = config("kraftlet:1", Some("CA"));
+    for (before, want, has_network) in [
+        ("istio-validation istio-proxy", "istio-validation istio-proxy kraftlet-client-init kraftlet-client", true),
+        ("istio-init istio-proxy own", "istio-init istio-proxy kraftlet-client-init kraftlet-client own", true),
+        ("istio-init own istio-proxy", "kraftlet-client-init istio-init kraftlet-client own istio-proxy", true),
+        ("istio-init", "kraftlet-client-init istio-init kraftlet-client", true),
+        ("linkerd-init own", "kraftlet-client-init linkerd-init kraftlet-client own", true),
+        ("istio-validation", "istio-validation kraftlet-client-init kraftlet-client", false),
+    ] {
+        let mut meshed = pod();
+        meshed["spec"]["initContainers"] = before.split(' ').map(|name| json!({"name": name})).collect();
+
+        let warnings = admit_client(&meshed, &config).unwrap().warnings;
+        let result = admitted(meshed, &config);
+
+        assert_eq!(names(&result, "initContainers", |_| true).join(" "), want);
+        assert_eq!(warnings.is_empty(), has_network, "{before}: {warnings:?}");
+        assert_eq!(admit_client(&result, &config).unwrap().operations, []);
+    }
+}
+
+#[test]
+fn redirection_that_is_added_later_follows_the_first_fetch() {
+    let mut meshed = admitted(pod(), &config("kraftlet:1", Some("old")));
+    meshed["spec"]["initContainers"].as_array_mut().unwrap().insert(0, json!({"name": "linkerd-init"}));
+
+    let config = config("kraftlet:1", Some("new"));
+    let mut want = admitted(pod(), &config);
+    want["spec"]["initContainers"].as_array_mut().unwrap().insert(1, json!({"name": "linkerd-init"}));
+    assert_eq!(admitted(meshed, &config), want);
+}
+
+#[test]
+fn proxy_of_a_mesh_does_not_get_the_key() {
+    let mut meshed = pod();
+    meshed["spec"]["containers"][1]["name"] = json!("istio-proxy");
+
+    let result = admitted(meshed, &config("kraftlet:1", Some("CA")));
+
+    assert_eq!(names(&result, "containers", |container| container["volumeMounts"].is_array()), ["web"]);
+}
+
+#[test]
 fn injected_pod_only_gets_the_present_ca_and_its_repairs() {
     let injected = admitted(pod(), &config("kraftlet:1", Some("old")));
     assert_eq!(admit_client(&injected, &config("kraftlet:2", Some("old"))).unwrap().operations, []);
