@@ -41,6 +41,8 @@
   want: {StatefulSet/events/metadata/annotations/argocd.argoproj.io~1sync-options: "Delete=false,PruneLast=true"}
 - {values: {commonLabels: {app: shop}}, refusal: commonLabels.app has no effect}
 - {values: {podLabels: {team: two words}}, refusal: /podLabels/team}
+- values: {podLabels: {istio.io/dataplane-mode: none}}
+  want: {POD/metadata/labels/istio.io~1dataplane-mode: none}
 
 # The service account
 - values: {serviceAccount: {annotations: {role: tiering}}}
