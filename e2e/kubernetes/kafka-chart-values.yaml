@@ -103,6 +103,8 @@
     volumeMounts: [{name: b, mountPath: /dumps/}]
     env: [{name: KAFKA_OPTS, value: "-XX:HeapDumpPath=/dumps"}]
   want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- {values: {podSecurityContext: {fsGroup: 7}}, want: {POD/spec/securityContext/fsGroupChangePolicy: OnRootMismatch}}
+- {values: {podSecurityContext: {fsGroupChangePolicy: Always}}, want: {POD/spec/securityContext/fsGroupChangePolicy: Always}}
 
 # Access
 - {values: {networkPolicy: {clients: [{podSelector: {app: shop}}]}}, refusal: /networkPolicy/clients/0/podSelector}

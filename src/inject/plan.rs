@@ -247,13 +247,14 @@ fn set_pod_fields(patch: &mut PodPatch<'_>, user: PodUser, grace: u64) {
         patch.set("/spec", "enableServiceLinks", json!(false));
     }
     let security = spec.get("securityContext").unwrap_or(&Value::Null);
-    if security.get("fsGroup").is_none() {
-        if let PodUser::Fixed { group, .. } = user {
-            patch.set("/spec/securityContext", "fsGroup", json!(group));
-        }
-        if security.get("fsGroupChangePolicy").is_none() {
-            patch.set("/spec/securityContext", "fsGroupChangePolicy", json!("OnRootMismatch"));
-        }
+    if security.get("fsGroup").is_none()
+        && let PodUser::Fixed { group, .. } = user
+    {
+        patch.set("/spec/securityContext", "fsGroup", json!(group));
+    }
+    // By default, the kubelet changes the group of each file on the disks at each start.
+    if security.get("fsGroupChangePolicy").is_none() {
+        patch.set("/spec/securityContext", "fsGroupChangePolicy", json!("OnRootMismatch"));
     }
 }
 

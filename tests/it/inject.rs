@@ -378,7 +378,8 @@ fn existing_fields_are_kept_with_a_warning() {
     }
     assert_eq!(found["env"][0]["value"], "/run/kraftlet/ssl-engine.jar:/x.jar");
     assert_eq!(patched["spec"]["terminationGracePeriodSeconds"], 900);
-    assert_eq!(patched["spec"]["securityContext"], json!({"fsGroup": 5, "runAsUser": 7}));
+    let security = json!({"fsGroup": 5, "runAsUser": 7, "fsGroupChangePolicy": "OnRootMismatch"});
+    assert_eq!(patched["spec"]["securityContext"], security);
     let init = &patched["spec"]["initContainers"][0];
     assert_eq!(init["securityContext"]["runAsUser"], 7);
     assert!(init["env"].as_array().unwrap().contains(&json!({"name": "KAFKA_NUM_IO_THREADS", "value": "3"})));
