@@ -29,10 +29,16 @@ const META_PROPERTIES_LIMIT: u64 = 1 << 20;
 /// at most 1000. `init` holds the checkpoints of all log directories in memory, and has 64 MiB.
 const CHECKPOINT_LIMIT: u64 = 2 << 20;
 
+/// The root of a volume has a few folders. This bounds the search for other log directories if it has many.
+const MAX_SEARCHED_ENTRIES: usize = 64;
+
 /// An error is part of the observed state, so this function does not fail.
 pub fn observe<'a>(dirs: impl IntoIterator<Item = &'a Path>) -> ObservedStorage {
     let dirs = dirs.into_iter().map(|path| ObservedLogDir { path: path.to_owned(), state: observe_log_dir(path) });
-    ObservedStorage { process: ProcessUser { uid: geteuid().as_raw(), gid: getegid().as_raw() }, dirs: dirs.collect() }
+    let dirs = Vec::from_iter(dirs);
+    let process = ProcessUser { uid: geteuid().as_raw(), gid: getegid().as_raw() };
+    let unused_dirs = find_unused_dirs(&dirs);
+    ObservedStorage { process, dirs, unused_dirs }
 }
 
 /// Whether the metadata log in a log directory has records, so that its quorum has had a leader. Reads no file.
@@ -41,6 +47,40 @@ pub fn has_metadata_records(log_dir: &Path) -> bool {
     entries.any(|one| {
         file_names::has_records(&one.file_name().to_string_lossy(), one.metadata().map_or(0, |file| file.len()))
     })
+}
+
+/// Other charts have the log directory at the root of the volume, or in a folder such as `kafka-log0` or `kafka/data`.
+fn find_unused_dirs(dirs: &[ObservedLogDir]) -> Vec<PathBuf> {
+    let mut candidates = BTreeSet::new();
+    for dir in dirs {
+        let is_formatted = dir.contents().is_some_and(|contents| contents.meta_properties != ObservedFile::Absent);
+        let parent = parent_dir(&dir.path);
+        let Some(access) = dir.access() else { continue };
+        if is_formatted || !is_folder_on(parent, access.device) {
+            continue;
+        }
+
+        candidates.insert(parent.to_owned());
+        for sibling in folders_in(parent, access.device) {
+            candidates.extend(folders_in(&sibling, access.device));
+            candidates.insert(sibling);
+        }
+    }
+
+    let used = dirs.iter().filter_map(|dir| dir.contents());
+    let used = BTreeSet::from_iter(used.map(|contents| (contents.access.device, contents.access.inode)));
+    candidates.retain(|path| path.join(file_names::META_PROPERTIES).is_file());
+    candidates.retain(|path| fs::metadata(path).is_ok_and(|found| !used.contains(&(found.dev(), found.ino()))));
+    Vec::from_iter(candidates)
+}
+
+fn folders_in(path: &Path, device: u64) -> Vec<PathBuf> {
+    let entries = fs::read_dir(path).into_iter().flatten().take(MAX_SEARCHED_ENTRIES).flatten();
+    entries.map(|entry| entry.path()).filter(|path| is_folder_on(path, device)).collect()
+}
+
+fn is_folder_on(path: &Path, device: u64) -> bool {
+    fs::metadata(path).is_ok_and(|found| found.is_dir() && found.dev() == device)
 }
 
 fn observe_log_dir(path: &Path) -> LogDirState {

@@ -14,6 +14,8 @@ use crate::kafka::MetadataVersion;
 pub struct ObservedStorage {
     pub process: ProcessUser,
     pub dirs: Vec<ObservedLogDir>,
+    /// Formatted log directories that were not requested, on the volumes of unformatted ones.
+    pub unused_dirs: Vec<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -92,6 +92,7 @@ pub fn plan_storage(
         return Err(check.refusals);
     }
     let mut plan = StoragePlan { steps: Vec::new(), directories: Vec::new(), notes: check.notes };
+    plan.notes.extend(observed.unused_dirs.iter().map(|path| unused_dir_warning(path)));
     let mut needed_space = BTreeMap::new();
     for InspectedLogDir { dir, status } in log_dirs {
         let outcome = match status {
@@ -112,6 +113,16 @@ pub fn plan_storage(
     }
     let refusals: Vec<_> = needed_space.values().flat_map(SpaceRequirement::refusals).collect();
     if refusals.is_empty() { Ok(plan) } else { Err(refusals) }
+}
+
+/// This is no refusal, because a user may have set a damaged log directory aside there.
+fn unused_dir_warning(path: &Path) -> Finding {
+    let message = format!(
+        "{} is a formatted log directory that the settings do not name, so Kafka starts without its records; to use \
+         them, want it in storage.logDirs, and the clusterId and node id of its meta.properties",
+        path.display()
+    );
+    Finding::warning(Reason::LogDirsChanged, message)
 }
 
 /// The id of a directory, the voters in its first snapshot (only in the metadata log directory), and its type.

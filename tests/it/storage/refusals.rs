@@ -755,3 +755,22 @@ fn deleted_metadata_log_counts_as_a_lost_disk() {
     assert!(!needs_quorum_query(&observe_disk(&wanted), &wanted));
     assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().steps.is_empty());
 }
+
+#[test]
+fn log_directory_of_another_chart_is_named() {
+    for folder in ["volume", "volume/kafka-log0", "volume/kafka/data"] {
+        let root = tempfile::tempdir().unwrap();
+        let wanted = wanted(&root.path().join("volume"), "4.4.0");
+        let other = root.path().join(folder);
+        write_file(other.join("meta.properties"), b"version=1");
+
+        let notes = format_disk(&wanted).notes;
+
+        let want = format!("{} is a formatted log directory that the settings do not name", other.display());
+        assert_eq!(notes.iter().filter(|note| note.message.starts_with(&want)).count(), 1, "{notes:?}");
+        assert!(observe_disk(&wanted).unused_dirs.is_empty());
+
+        fs::remove_file(wanted.log_dirs[1].join("meta.properties")).unwrap();
+        assert_eq!(observe_disk(&wanted).unused_dirs, [other]);
+    }
+}
