@@ -7,12 +7,11 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::cluster;
 use crate::cluster::ImageProfile;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::PodUser;
-use crate::inject::volume_lists;
 use crate::inject::volume_lists::EVICTABLE_VOLUMES;
+use crate::inject::{server_options, volume_lists};
 use crate::kubernetes::{has_named, list, text};
 
 pub(crate) const LOG_VOLUME: &str = "kraftlet-logs";
@@ -20,13 +19,6 @@ pub(crate) const TMP_VOLUME: &str = "kraftlet-tmp";
 
 /// The folder of all log files (kafka-run-class.sh).
 const LOG_DIR: &str = "LOG_DIR";
-
-/// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
-/// That variable would also apply to Kafka's tools in the container, and mix their log with their output.
-const EXTRA_ARGS: &str = "EXTRA_ARGS";
-
-/// The default of [`EXTRA_ARGS`].
-const SERVER_ARGUMENTS: &str = "-name kafkaServer -loggc";
 
 /// Gives Kafka writable folders and makes it log to the console, except for what the pod configures itself.
 pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &str) {
@@ -37,20 +29,19 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
         add_empty_dir(kafka, TMP_VOLUME, "/tmp");
         volumes.push(TMP_VOLUME);
     }
-    volumes.extend(add_log(kafka, user, run_folder, is_read_only));
+    volumes.extend(add_log(kafka, user, is_read_only));
     volume_lists::add(&mut kafka.patch, EVICTABLE_VOLUMES, &volumes);
+
+    let profile = kafka.known_profile().filter(|profile| !has_log_folder(kafka, *profile));
+    let logs_to_console = profile.is_some_and(|profile| !configures_log4j(kafka, profile));
+    server_options::add(kafka, run_folder, logs_to_console);
 }
 
 /// Returns the name of the volume, if it adds one.
-fn add_log(
-    kafka: &mut KafkaContainer<'_>,
-    user: PodUser,
-    run_folder: &str,
-    is_read_only: bool,
-) -> Option<&'static str> {
+fn add_log(kafka: &mut KafkaContainer<'_>, user: PodUser, is_read_only: bool) -> Option<&'static str> {
     let profile = kafka.known_profile()?;
     let folder = profile.log_folder();
-    if has_named(kafka.list("env"), LOG_DIR) || is_mounted(kafka, folder) {
+    if has_log_folder(kafka, profile) {
         return None;
     }
     // Admission does not see the names of these variables, and those of `env` would replace them.
@@ -59,9 +50,6 @@ fn add_log(
     if needs_volume {
         add_empty_dir(kafka, LOG_VOLUME, folder);
         kafka.patch.push(&kafka.pointer, "env", json!({"name": LOG_DIR, "value": folder}));
-    }
-    if !may_have_own_variables && !configures_log4j(kafka, profile) {
-        kafka.patch.push(&kafka.pointer, "env", console_variable(run_folder));
     }
     needs_volume.then_some(LOG_VOLUME)
 }
@@ -77,11 +65,11 @@ pub(crate) fn is_injected_variable(kafka: &KafkaContainer<'_>, variable: &Value,
         let mount = kafka.list("volumeMounts").iter().find(|mount| text(mount, "name") == Some(LOG_VOLUME));
         return mount.is_some_and(|mount| text(mount, "mountPath") == text(variable, "value"));
     }
-    *variable == console_variable(run_folder)
+    server_options::is_injected_variable(kafka, variable, run_folder)
 }
 
-fn console_variable(run_folder: &str) -> Value {
-    json!({"name": EXTRA_ARGS, "value": format!("{SERVER_ARGUMENTS} {}", cluster::console_log_options(run_folder))})
+fn has_log_folder(kafka: &KafkaContainer<'_>, profile: ImageProfile) -> bool {
+    has_named(kafka.list("env"), LOG_DIR) || is_mounted(kafka, profile.log_folder())
 }
 
 /// Whether the container selects a configuration of log4j, or replaces that of the image.
@@ -92,7 +80,6 @@ fn configures_log4j(kafka: &KafkaContainer<'_>, profile: ImageProfile) -> bool {
     let selects = |text: &str| ["log4j.configuration", "log4j2.configuration"].iter().any(|key| text.contains(key));
     let mut mount_paths = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));
     has_named(variables, "KAFKA_LOG4J_OPTS")
-        || has_named(variables, EXTRA_ARGS)
         || values.chain(command).any(selects)
         || mount_paths.any(|path| path.contains("log4j"))
         || is_mounted(kafka, profile.config_folder())

@@ -11,6 +11,7 @@ mod volume_lists;
 mod mesh;
 mod kafka_container;
 mod pod_user;
+mod server_options;
 mod kafka_output;
 mod injection_request;
 mod repair;

@@ -8,7 +8,7 @@ use crate::certificates::SIGNER_CA;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::ID_KEYS;
 use crate::inject::repair::{contains_injected, identity};
-use crate::inject::{agent_containers, mesh};
+use crate::inject::{agent_containers, mesh, server_options};
 use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, has_named, list, text};
 
 /// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent.
@@ -43,6 +43,9 @@ pub(crate) fn keep_in_kafka(fresh: &mut Value, earlier: &Value) {
     }
     for key in ["env", "volumeMounts"] {
         keep_order(fresh, earlier, key);
+    }
+    if let Some(Value::Array(variables)) = fresh.get_mut("env") {
+        server_options::define_limit_before_use(variables);
     }
 }
 

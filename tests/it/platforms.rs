@@ -115,6 +115,50 @@ fn uninject_removes_only_the_injected_logging() {
     }
 }
 
+/// Kafka's variables after an injection, which can be repeated and undone.
+fn injected_variables(manifest: &str) -> Value {
+    let result = injected(manifest);
+    let removed = run(&["uninject"], &result).0;
+    assert_eq!(injected(&result), result);
+    assert_eq!(template(&removed)["spec"]["containers"], template(manifest)["spec"]["containers"]);
+
+    template(&result)["spec"]["containers"][0]["env"].take()
+}
+
+#[test]
+fn heap_in_percent_follows_the_limit_of_the_container() {
+    let limited = with_kafka_field(&fixture("openshift-no-user"), "resources: {limits: {memory: 1Gi}}");
+    for (options, needs_limit) in [
+        ("-XX:MaxRAMPercentage=50", true),
+        ("-XX:MaxRAMPercentage=50 -Dlog4j2.configurationFile=/a", true),
+        ("-XX:MaxRAMPercentage=50 -XX:MaxRAM=512m", false),
+        ("-Xmx512m", false),
+    ] {
+        let field = format!("env: [{{name: KAFKA_HEAP_OPTS, value: '{options}'}}]");
+        let variables = injected_variables(&with_kafka_field(&limited, &field));
+
+        let arguments = find(&variables, "name", "EXTRA_ARGS")["value"].as_str().unwrap();
+        let source = &find(&variables, "name", "KRAFTLET_MEMORY_LIMIT")["valueFrom"]["resourceFieldRef"];
+        assert_eq!(arguments.ends_with(" -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT)"), needs_limit, "{options}");
+        assert_eq!(source["resource"] == "limits.memory", needs_limit, "{options}");
+        assert_ne!(arguments.contains("log4j"), options.contains("log4j"), "{options}");
+    }
+}
+
+#[test]
+fn limit_is_defined_before_its_use_in_an_earlier_injection() {
+    let manifest = with_kafka_field(&fixture("openshift-no-user"), "resources: {limits: {memory: 1Gi}}");
+    let heap = json!({"name": "KAFKA_HEAP_OPTS", "value": "-XX:MaxRAMPercentage=50"});
+    let mut pod = template(&injected(&manifest));
+    pod["metadata"]["annotations"]["kraftlet.dev/injected"] = json!("0.4.0");
+    pod["spec"]["containers"][0]["env"].as_array_mut().unwrap().push(heap);
+
+    let (result, _) = admitted(&pod, &manifest);
+
+    let want = ["CLASSPATH", "LOG_DIR", "KRAFTLET_MEMORY_LIMIT", "EXTRA_ARGS", "KAFKA_HEAP_OPTS"];
+    assert_eq!(names(&result["spec"]["containers"][0]["env"]), want);
+}
+
 #[test]
 fn earlier_agent_is_replaced_by_one_that_configures_the_log() {
     let earlier = fs::read_to_string("tests/fixtures/inject/releases/managed.5609f74.yaml").unwrap();

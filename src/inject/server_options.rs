@@ -1,0 +1,95 @@
+//! The options of the JVM that Kafka's server gets, and Kafka's tools in the same container do not.
+
+use serde_json::{Value, json};
+
+use crate::cluster;
+use crate::inject::kafka_container::KafkaContainer;
+use crate::kubernetes::{has_named, text};
+
+/// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
+/// That variable would also apply to Kafka's tools in the container, and mix their log with their output.
+const EXTRA_ARGS: &str = "EXTRA_ARGS";
+
+/// The default of [`EXTRA_ARGS`].
+const SERVER_ARGUMENTS: &str = "-name kafkaServer -loggc";
+
+/// Takes the place of the options for log4j, so that the injected variable differs from one of the user.
+const MARKER_OPTION: &str = "-Dkraftlet.injected=true";
+
+/// In bytes. It is from the downward API, so it follows a change of the limit after the injection.
+const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
+
+/// Java before 21.0.10 takes the machine's memory for the container's if the kernel lacks cgroup v1 (JDK-8347811).
+const MEMORY_OPTION: &str = "-XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT)";
+
+pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_console: bool) {
+    // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
+    if has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty() {
+        return;
+    }
+
+    let mut options = Vec::new();
+    options.extend(add_memory_limit(kafka));
+    if options.is_empty() && !logs_to_console {
+        return;
+    }
+
+    let first = if logs_to_console { cluster::console_log_options(run_folder) } else { MARKER_OPTION.to_owned() };
+    let value = format!("{SERVER_ARGUMENTS} {first} {}", options.join(" "));
+    kafka.patch.push(&kafka.pointer, "env", json!({"name": EXTRA_ARGS, "value": value.trim_end()}));
+}
+
+/// Whether [`add`] has added this variable to Kafka's container.
+pub(crate) fn is_injected_variable(kafka: &KafkaContainer<'_>, variable: &Value, run_folder: &str) -> bool {
+    matches!(text(variable, "name"), Some(EXTRA_ARGS | MEMORY_LIMIT)) && injected_options(kafka, run_folder).is_some()
+}
+
+/// The kubelet replaces only references to earlier variables, and the JVM does not start with the reference itself.
+pub(crate) fn define_limit_before_use(variables: &mut Vec<Value>) {
+    let limit = variables.iter().position(|variable| text(variable, "name") == Some(MEMORY_LIMIT));
+    let arguments = variables.iter().position(|variable| text(variable, "name") == Some(EXTRA_ARGS));
+    if let Some((limit, arguments)) = limit.zip(arguments)
+        && arguments < limit
+    {
+        let moved = variables.remove(limit);
+        variables.insert(arguments, moved);
+    }
+}
+
+/// If the heap is a share of the container's limit, adds the variable with that limit, and returns the option for it.
+fn add_memory_limit(kafka: &mut KafkaContainer<'_>) -> Option<&'static str> {
+    let has_limit = kafka.container.pointer("/resources/limits/memory").is_some();
+    if !has_limit || !has_option(kafka, "-XX:MaxRAMPercentage=") || has_option(kafka, "-XX:MaxRAM=") {
+        return None;
+    }
+
+    if !has_named(kafka.list("env"), MEMORY_LIMIT) {
+        let source = json!({"resourceFieldRef": {"resource": "limits.memory", "divisor": "1"}});
+        kafka.patch.push(&kafka.pointer, "env", json!({"name": MEMORY_LIMIT, "valueFrom": source}));
+    }
+    Some(MEMORY_OPTION)
+}
+
+/// The options after those for log4j; `None` unless [`add`] has written the whole variable.
+fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<Vec<&'a str>> {
+    let (_, value) = find_variable(kafka, EXTRA_ARGS)?;
+    let console = cluster::console_log_options(run_folder);
+    let rest = value.strip_prefix(SERVER_ARGUMENTS)?.trim_start();
+    let rest = rest.strip_prefix(console.as_str()).or_else(|| rest.strip_prefix(MARKER_OPTION))?;
+
+    let options = Vec::from_iter(rest.split_whitespace());
+    let is_injected = options.iter().all(|option| *option == MEMORY_OPTION);
+    is_injected.then_some(options)
+}
+
+fn has_option(kafka: &KafkaContainer<'_>, option: &str) -> bool {
+    kafka.list("env").iter().filter_map(|variable| text(variable, "value")).any(|value| value.contains(option))
+}
+
+/// The JSON pointer and the value of a variable without `valueFrom`. The API server omits an empty value.
+fn find_variable<'a>(kafka: &KafkaContainer<'a>, name: &str) -> Option<(String, &'a str)> {
+    let (index, variable) = kafka.list("env").iter().enumerate().rfind(|(_, one)| text(one, "name") == Some(name))?;
+    let pointer = format!("{}/env/{index}", kafka.pointer);
+    let value = text(variable, "value").unwrap_or_default();
+    variable.get("valueFrom").is_none().then_some((pointer, value))
+}
