@@ -16,7 +16,7 @@ use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
 use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::volume_lists::{EVICTABLE_VOLUMES, VOLUMES_WITHOUT_BACKUP};
-use crate::inject::{agent_containers, kafka_changes, kafka_output, pod_patch};
+use crate::inject::{agent_containers, kafka_changes, kafka_output, pod_patch, server_options};
 use crate::kubernetes::{AGENT_CONTAINERS, INJECTED_ANNOTATION, RUN_VOLUME, SIDECAR_CONTAINER, annotation, list, text};
 
 #[derive(Debug, Default)]
@@ -94,6 +94,7 @@ impl RemovalPlan {
         if command.is_some() && container.get("command") == command.as_ref() && kafka.list("args").is_empty() {
             self.removed.push(format!("{at}/command"));
         }
+        self.operations.extend(server_options::restore_exporter(kafka, run_folder));
         self.restore_variables(kafka, run_folder);
     }
 

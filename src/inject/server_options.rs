@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster;
 use crate::inject::kafka_container::KafkaContainer;
+use crate::inject::pod_patch::PatchOperation;
 use crate::kubernetes::{has_named, text};
 
 /// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
@@ -15,6 +16,9 @@ const SERVER_ARGUMENTS: &str = "-name kafkaServer -loggc";
 
 /// Takes the place of the options for log4j, so that the injected variable differs from one of the user.
 const MARKER_OPTION: &str = "-Dkraftlet.injected=true";
+
+/// The options for the server and for all tools (kafka-run-class.sh).
+const KAFKA_OPTS: &str = "KAFKA_OPTS";
 
 /// In bytes. It is from the downward API, so it follows a change of the limit after the injection.
 const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
@@ -30,6 +34,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_cons
 
     let mut options = Vec::new();
     options.extend(add_memory_limit(kafka));
+    options.extend(take_exporter(kafka));
     if options.is_empty() && !logs_to_console {
         return;
     }
@@ -42,6 +47,19 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_cons
 /// Whether [`add`] has added this variable to Kafka's container.
 pub(crate) fn is_injected_variable(kafka: &KafkaContainer<'_>, variable: &Value, run_folder: &str) -> bool {
     matches!(text(variable, "name"), Some(EXTRA_ARGS | MEMORY_LIMIT)) && injected_options(kafka, run_folder).is_some()
+}
+
+/// The operation that returns the JMX exporter to [`KAFKA_OPTS`], if [`add`] has moved it.
+pub(crate) fn restore_exporter(kafka: &KafkaContainer<'_>, run_folder: &str) -> Option<PatchOperation> {
+    let exporter = injected_options(kafka, run_folder)?.into_iter().find(|option| is_exporter(option))?;
+    let (pointer, others) = find_variable(kafka, KAFKA_OPTS)?;
+    // An exporter that the user has added since replaces the moved one.
+    if others.split_whitespace().any(is_exporter) {
+        return None;
+    }
+
+    let value = format!("{others} {exporter}");
+    Some(PatchOperation { path: format!("{pointer}/value"), value: json!(value.trim_start()) })
 }
 
 /// The kubelet replaces only references to earlier variables, and the JVM does not start with the reference itself.
@@ -70,6 +88,26 @@ fn add_memory_limit(kafka: &mut KafkaContainer<'_>) -> Option<&'static str> {
     Some(MEMORY_OPTION)
 }
 
+/// Removes the JMX exporter from [`KAFKA_OPTS`], and returns it. A tool that loads it ends, because its port is in use.
+fn take_exporter<'a>(kafka: &mut KafkaContainer<'a>) -> Option<&'a str> {
+    let (pointer, value) = find_variable(kafka, KAFKA_OPTS)?;
+    let exporters = Vec::from_iter(value.split_whitespace().filter(|option| is_exporter(option)));
+    let &[exporter] = exporters.as_slice() else { return None };
+    // A command of the user may not pass the variable on.
+    if !kafka.list("command").is_empty() || !kafka.list("args").is_empty() {
+        return None;
+    }
+
+    let others = Vec::from_iter(value.split_whitespace().filter(|option| *option != exporter));
+    kafka.patch.set(&pointer, "value", json!(others.join(" ")));
+    Some(exporter)
+}
+
+/// An option with a reference does not count, because its value depends on its place among the variables.
+fn is_exporter(option: &str) -> bool {
+    option.starts_with("-javaagent:") && option.contains("jmx") && !option.contains('$')
+}
+
 /// The options after those for log4j; `None` unless [`add`] has written the whole variable.
 fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<Vec<&'a str>> {
     let (_, value) = find_variable(kafka, EXTRA_ARGS)?;
@@ -78,7 +116,8 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
     let rest = rest.strip_prefix(console.as_str()).or_else(|| rest.strip_prefix(MARKER_OPTION))?;
 
     let options = Vec::from_iter(rest.split_whitespace());
-    let is_injected = options.iter().all(|option| *option == MEMORY_OPTION);
+    let may_be_moved = find_variable(kafka, KAFKA_OPTS).is_some();
+    let is_injected = options.iter().all(|option| *option == MEMORY_OPTION || (may_be_moved && is_exporter(option)));
     is_injected.then_some(options)
 }
 

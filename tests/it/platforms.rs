@@ -160,6 +160,19 @@ fn limit_is_defined_before_its_use_in_an_earlier_injection() {
 }
 
 #[test]
+fn only_the_server_loads_the_jmx_exporter() {
+    let exporter = "-javaagent:/run/kraftlet/jmx-agent.jar=9404:/run/kraftlet/jmx-rules.yaml";
+    for others in ["", "-Da=b -javaagent:/tracing.jar ", "-Dlog4j2.configurationFile=/a "] {
+        let field = format!("env: [{{name: KAFKA_OPTS, value: '{others}{exporter}'}}]");
+        let variables = injected_variables(&with_kafka_field(&fixture("openshift-no-user"), &field));
+
+        let arguments = find(&variables, "name", "EXTRA_ARGS")["value"].as_str().unwrap();
+        assert!(arguments.ends_with(exporter), "{arguments}");
+        assert_eq!(find(&variables, "name", "KAFKA_OPTS")["value"], others.trim_end());
+    }
+}
+
+#[test]
 fn earlier_agent_is_replaced_by_one_that_configures_the_log() {
     let earlier = fs::read_to_string("tests/fixtures/inject/releases/managed.5609f74.yaml").unwrap();
     let earlier = earlier.replace("demo", "events");
