@@ -1,6 +1,6 @@
 //! A few measurements that single out a slow node, whatever the cause is.
 //!
-//! A sign is abnormal only if it is also far worse than that of the peers, so load on all nodes raises no alarm.
+//! A sign is abnormal only if it is also far worse than that of the peers, so load on all nodes blocks no stop.
 
 use serde::{Deserialize, Serialize};
 
@@ -65,15 +65,36 @@ const SIGNS: [VitalSign; 4] = [
 ];
 
 impl VitalSigns {
-    /// The first abnormal sign, as a message. Of two peers the worse one counts, so two slow nodes can still restart.
+    /// The first abnormal sign, as a message. Of two peers the worse one counts.
     pub fn abnormality<'a>(&self, peers: impl Iterator<Item = &'a Self> + Clone) -> Option<String> {
+        self.abnormality_beside(&Self::default(), peers)
+    }
+
+    /// The same for a node that is to take over from `stopping`. It must be far worse than that one too, so the slowest
+    /// node can always stop, however many others are idle.
+    pub fn abnormality_beside<'a>(
+        &self,
+        stopping: &Self,
+        peers: impl Iterator<Item = &'a Self> + Clone,
+    ) -> Option<String> {
         SIGNS.iter().find_map(|VitalSign { name, unit, value, limit, factor, remedy }| {
             let own = value(self).filter(|own| own >= limit)?;
             let mut others = Vec::from_iter(peers.clone().filter_map(value));
             others.sort_unstable();
-            let median = others.get(others.len() / 2)?;
-            (own / factor >= *median)
-                .then(|| format!("{name}: {own} {unit}, and {median} {unit} on its peers; {remedy}"))
+
+            let usual = others.get(others.len() / 2).copied().max(value(stopping))?;
+            (own / factor >= usual).then(|| format!("{name}: {own} {unit}, and {usual} {unit} on its peers; {remedy}"))
+        })
+    }
+
+    /// The first sign that reaches its limit on several of these nodes, and on at least half of them.
+    pub fn shared_fault(nodes: &[&Self]) -> Option<String> {
+        SIGNS.iter().find_map(|VitalSign { name, unit, value, limit, remedy, .. }| {
+            let bad = Vec::from_iter(nodes.iter().filter_map(|signs| value(signs)).filter(|found| found >= limit));
+            let least = bad.iter().min()?;
+            let share = format!("{} of {} nodes", bad.len(), nodes.len());
+            (bad.len() > 1 && 2 * bad.len() >= nodes.len())
+                .then(|| format!("{name}: at least {least} {unit} on {share}; for each, {remedy}"))
         })
     }
 
@@ -113,5 +134,18 @@ mod tests {
             assert_eq!(found.as_ref().and_then(|text| text.split(" on its").next()), want);
         }
         assert_eq!(signs(overloaded).abnormality([VitalSigns::default()].iter()), None);
+    }
+
+    #[test]
+    fn slow_brokers_beside_idle_controllers_count_for_each_other() {
+        let idle = signs([4, 0, 2, 1]);
+        let slow = signs([1208, 0, 2, 1]);
+        let peers = [idle, idle, idle, slow, slow];
+        assert_eq!(slow.abnormality_beside(&slow, peers.iter()), None);
+        assert!(slow.abnormality_beside(&idle, peers.iter()).is_some());
+
+        let want = "duration of an fsync: at least 1208 ms on 2 of 3 nodes; for each, check its disk";
+        assert_eq!(VitalSigns::shared_fault(&[&slow, &slow, &idle]).unwrap(), want);
+        assert_eq!(VitalSigns::shared_fault(&[&slow, &idle]), None);
     }
 }

@@ -150,7 +150,8 @@ impl PeerReports {
     fn compare_vitals(&mut self, own: &VitalSigns) {
         for (node_id, link) in self.links.iter_mut().filter(|(_, link)| link.failure.is_none()) {
             let others = self.vitals.iter().filter(|(other, _)| *other != node_id).map(|(_, signs)| signs);
-            let abnormality = self.vitals.get(node_id).and_then(|signs| signs.abnormality(others.chain([own])));
+            let abnormality =
+                self.vitals.get(node_id).and_then(|signs| signs.abnormality_beside(own, others.chain([own])));
             link.failure = abnormality.map(|message| StopFinding::new(Reason::NodeUnstable, message));
         }
     }

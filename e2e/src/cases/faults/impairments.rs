@@ -34,6 +34,22 @@ pub(super) fn slow_disk(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Dri
     driver.execute([impair(pod, Impairment::SlowFsync { millis: 5000 }), Pause(2 * EXPOSURE), Diagnose])
 }
 
+/// The update that would cure them needs their restart.
+pub(super) fn slow_brokers(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    let brokers = ["demo-broker-0", "demo-broker-1", "demo-broker-2"];
+    wait_until_stoppable(system, brokers[0])?;
+    driver.execute(brokers.map(|pod| impair(pod, Impairment::SlowFsync { millis: 1200 })))?;
+    driver.execute([Pause(2 * EXPOSURE)])?;
+
+    expect_soon(context, "some broker may stop", || brokers.iter().any(|pod| system.permits_stop(pod)))?;
+    let output = system.doctor()?.output();
+    context.verify_observed("doctor names the disks of all", output.contains("ms on 3 of 3 nodes"), &output)
+}
+
 /// Heartbeats and small requests pass.
 pub(super) fn wrong_mtu(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     wait_until_stoppable(system, &driver.leader()?)?;
@@ -116,6 +132,11 @@ pub(super) fn busy_machine(
         }
         driver.execute([Begin(Work::RollingRestart), Heal])
     })
+}
+
+fn expect_soon(context: &CaseContext<'_>, claim: &str, holds: impl Fn() -> bool) -> Result<()> {
+    context
+        .verify_that(claim, wait::poll(REACTION_DEADLINE, claim, || Ok(wait::holds(holds(), || "not yet".to_owned()))))
 }
 
 fn impair(pod: &str, by: Impairment) -> Step {
