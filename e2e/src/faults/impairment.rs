@@ -10,6 +10,9 @@ pub enum Impairment {
     SlowFsync {
         millis: u64,
     },
+    SlowDns {
+        millis: u64,
+    },
     /// Kafka runs for this share of each second.
     ThrottledCpu {
         percent: u64,
@@ -65,6 +68,7 @@ impl fmt::Display for Impairment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::SlowFsync { millis } => write!(f, "needs {millis} ms for an fsync"),
+            Self::SlowDns { millis } => write!(f, "needs {millis} ms for a lookup"),
             Self::ThrottledCpu { percent } => write!(f, "runs for {percent} % of the time"),
             Self::Pauses { seconds } => write!(f, "keeps pausing for {seconds} s"),
             Self::FullHeap { gc_percent } => write!(f, "collects garbage for {gc_percent} % of the time"),

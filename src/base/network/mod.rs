@@ -1,6 +1,7 @@
 //! TCP and HTTP: one way to connect, one HTTP client and one HTTP server. Peers are not trusted.
 
 mod dial_error;
+mod lookup;
 mod tcp;
 mod http_server;
 mod http_client;

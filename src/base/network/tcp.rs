@@ -3,15 +3,14 @@
 //! This file does I/O.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::base::network::dial_error::{DialError, classify_lookup_error};
+use crate::base::network::lookup::look_up;
 
 /// A connection with or without TLS. With one type for both, its users are compiled only once.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -34,27 +33,6 @@ pub async fn resolve_address(address: &str, deadline: Instant) -> Result<Vec<Soc
         return Ok(resolve_local(address, port, lookup, deadline).await);
     }
     resolve(address, lookup, deadline).await
-}
-
-/// A lookup blocks one of the few threads that also fetch certificates, until the resolver returns, even if its
-/// caller has timed out. Each runtime has its own blocking threads and runs on a single thread.
-const MAX_LOOKUPS: usize = 2;
-
-thread_local! {
-    static LOOKUPS: Arc<Semaphore> = Arc::new(Semaphore::new(MAX_LOOKUPS));
-}
-
-async fn look_up(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(address) = host.parse::<IpAddr>() {
-        return Ok(vec![SocketAddr::new(address, port)]);
-    }
-    let permit = LOOKUPS.with(Arc::clone).acquire_owned().await.map_err(io::Error::other)?;
-    let lookup = tokio::spawn(async move {
-        let addresses = tokio::net::lookup_host((host.as_str(), port)).await.map(Iterator::collect);
-        drop(permit);
-        addresses
-    });
-    lookup.await.map_err(io::Error::other)?
 }
 
 /// Splits `host:port`, and removes the brackets of an IPv6 address.

@@ -15,7 +15,7 @@ use crate::faults::impairment::Impairment;
 use crate::faults::processes::system::ProcessSystem;
 use crate::faults::score::score;
 use crate::faults::steps::Step::{self, Begin, Diagnose, Heal, Mend, Pause, Strike};
-use crate::faults::steps::{Fault, Work};
+use crate::faults::steps::{Container, Fault, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::harness::case::CaseContext;
 use crate::wait;
@@ -48,6 +48,19 @@ pub(super) fn slow_brokers(
     expect_soon(context, "some broker may stop", || brokers.iter().any(|pod| system.permits_stop(pod)))?;
     let output = system.doctor()?.output();
     context.verify_observed("doctor names the disks of all", output.contains("ms on 3 of 3 nodes"), &output)
+}
+
+/// The first name server is dead, and the restarted agents have no connections from before.
+pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    let pods = ["demo-0", "demo-1", "demo-2"];
+    let kills = pods.map(|pod| Fault::Kill { pod: pod.to_owned(), container: Container::Agent });
+    driver.execute(pods.map(|pod| impair(pod, Impairment::SlowDns { millis: 5000 })))?;
+    driver.execute(kills.clone().map(Strike))?;
+    driver.execute(kills.map(Mend))?;
+    driver.execute([Pause(EXPOSURE)])?;
+
+    expect_soon(context, "all pods are ready", || pods.iter().all(|pod| system.kubelet.passes(pod, "/readyz")))?;
+    expect_soon(context, "some node may stop", || pods.iter().any(|pod| system.permits_stop(pod)))
 }
 
 /// Heartbeats and small requests pass.

@@ -71,6 +71,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         scripted("scripted/vote-of-a-new-disk", COMBINED, vote_of_a_new_disk),
         scripted("impaired/slow-disk", COMBINED.replicas(5), impairments::slow_disk),
         scripted("impaired/slow-brokers", DEDICATED, impairments::slow_brokers),
+        scripted("impaired/slow-dns", COMBINED, impairments::slow_dns),
         scripted("impaired/wrong-mtu", COMBINED, impairments::wrong_mtu),
         scripted("impaired/pauses", COMBINED, impairments::pauses),
         scripted("impaired/rejected-agents", COMBINED, impairments::rejected_agents),

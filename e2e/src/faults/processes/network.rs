@@ -18,7 +18,7 @@ use nix::sched::{CloneFlags, setns};
 
 use crate::cluster::files::replace_file;
 use crate::faults::impairment::Impairment;
-use crate::faults::processes::shims::SLOW_FSYNC_LIBRARY;
+use crate::faults::processes::shims::SLOW_CALLS_LIBRARY;
 use crate::faults::steps::Fault;
 use crate::machine::apt;
 use crate::process::{output_of, run_command_with_input};
@@ -97,9 +97,10 @@ impl Machines {
         command.arg(self.file(name, "hosts"));
         if name != CLIENTS {
             let library = apt::FAKETIME.find().context("libfaketime is not installed")?;
-            let slow_fsync = self.shims.join(SLOW_FSYNC_LIBRARY);
-            command.arg(format!("LD_PRELOAD={}:{}", library.display(), slow_fsync.display())).args(ONLY_WALL_CLOCK);
+            let slow_calls = self.shims.join(SLOW_CALLS_LIBRARY);
+            command.arg(format!("LD_PRELOAD={}:{}", library.display(), slow_calls.display())).args(ONLY_WALL_CLOCK);
             command.arg(format!("FSYNC_DELAY_FILE={}", self.file(name, "fsync").display()));
+            command.arg(format!("DNS_DELAY_FILE={}", self.file(name, "dns").display()));
             command.arg(format!("GC_PERCENT_FILE={}", self.file(name, "gc").display()));
             command.arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.file(name, "clock").display()));
         }
@@ -136,6 +137,8 @@ impl Machines {
             let impairment = faults.iter().find_map(|fault| fault.impairment_of(name));
             let delay = if let Some(Impairment::SlowFsync { millis }) = impairment { millis } else { 0 };
             replace_file(&self.file(name, "fsync"), delay.to_string())?;
+            let delay = if let Some(Impairment::SlowDns { millis }) = impairment { millis } else { 0 };
+            replace_file(&self.file(name, "dns"), delay.to_string())?;
             let share = if let Some(Impairment::FullHeap { gc_percent }) = impairment { gc_percent } else { 0 };
             replace_file(&self.file(name, "gc"), share.to_string())?;
         }

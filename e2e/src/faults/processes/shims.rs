@@ -1,4 +1,4 @@
-//! Builds the code that impairs a process from within: `slow_fsync.c` and `FullHeap.java`.
+//! Builds the code that impairs a process from within: `slow_calls.c` and `FullHeap.java`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,16 +11,16 @@ use crate::machine::jdk::OLDEST_JAVA;
 use crate::process::output_of;
 use crate::repository;
 
-pub const SLOW_FSYNC_LIBRARY: &str = "slow_fsync.so";
+pub const SLOW_CALLS_LIBRARY: &str = "slow_calls.so";
 pub const FULL_HEAP_CLASS: &str = "FullHeap";
 
 /// Returns the folder with the library and the class.
 pub fn build_shims(cache: &TestCache) -> Result<PathBuf> {
-    let library = repository().join("e2e/src/faults/processes/slow_fsync.c");
+    let library = repository().join("e2e/src/faults/processes/slow_calls.c");
     let class = library.with_file_name(format!("{FULL_HEAP_CLASS}.java"));
     cache.entry(&format!("fault-shims-{}", hash_of(&[&fs::read(&library)?, &fs::read(&class)?])), |folder| {
         let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).arg(folder.join(SLOW_FSYNC_LIBRARY));
+        cc.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).arg(folder.join(SLOW_CALLS_LIBRARY));
         output_of(cc.arg(&library))?;
         let mut javac = Command::new("javac");
         javac.args(["--release", &OLDEST_JAVA.to_string(), "-Xlint:all,-options", "-Werror", "-d"]);

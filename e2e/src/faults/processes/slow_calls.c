@@ -1,4 +1,7 @@
-// For LD_PRELOAD. Delays each sync by the milliseconds in the file $FSYNC_DELAY_FILE.
+// For LD_PRELOAD. Delays each sync by the milliseconds in the file $FSYNC_DELAY_FILE, and each lookup by those in $DNS_DELAY_FILE.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,8 +9,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static void delay(void) {
-    const char *path = getenv("FSYNC_DELAY_FILE");
+static void delay(const char *variable) {
+    const char *path = getenv(variable);
     FILE *file = path == NULL ? NULL : fopen(path, "re");
     if (file == NULL) {
         return;
@@ -29,7 +32,7 @@ static int is_on_disk(int descriptor) {
 
 static int sync_slowly(long call, int descriptor) {
     if (is_on_disk(descriptor)) {
-        delay();
+        delay("FSYNC_DELAY_FILE");
     }
     return (int)syscall(call, descriptor);
 }
@@ -40,4 +43,10 @@ int fsync(int descriptor) {
 
 int fdatasync(int descriptor) {
     return sync_slowly(SYS_fdatasync, descriptor);
+}
+
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
+    delay("DNS_DELAY_FILE");
+    __typeof__(getaddrinfo) *original = dlsym(RTLD_NEXT, "getaddrinfo");
+    return original(name, service, hints, result);
 }
