@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::reporting::HealthCondition;
+use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, named_enum};
 use crate::health::probe;
 use crate::health::probe::CheckResult;
@@ -55,6 +55,15 @@ impl Snapshot {
     /// The conditions for which `init` would refuse to start a new pod of this node.
     pub fn start_refusals(&self) -> impl Iterator<Item = &HealthCondition> {
         self.conditions.iter().filter(|condition| START_REFUSALS.iter().any(|reason| condition.reason == *reason))
+    }
+
+    /// Why the broker serves no new clients on a listener.
+    pub fn silent_listener(&self) -> Option<&BoundedText> {
+        let found = self
+            .conditions
+            .iter()
+            .find(|one| one.reason == Reason::ListenerNotResponding && one.affects_service(self.taken_at));
+        found.map(|condition| &condition.message)
     }
 
     pub fn health(&self, now: SystemTime) -> NodeHealth {

@@ -30,6 +30,8 @@ pub struct PeerStatus {
     /// Whether the peer has the condition `MetadataLost`.
     pub reports_loss: bool,
     pub awaited_trust: Vec<AwaitedTrust>,
+    /// See [`Snapshot::silent_listener`].
+    pub silent_listener: Option<BoundedText>,
 }
 
 /// A peer has a leaf of a new CA for this certificate, and waits until this pod trusts that CA.
@@ -131,6 +133,12 @@ struct AwaitedTrustField {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SilentListenerField {
+    silent_listener: Option<BoundedText>,
+}
+
+#[derive(Deserialize)]
 struct NodeField {
     node: NodeIdField,
 }
@@ -166,6 +174,7 @@ impl PeerStatus {
             broken_links: Vec::new(),
             reports_loss: false,
             awaited_trust: Vec::new(),
+            silent_listener: None,
         }
     }
 }
@@ -186,6 +195,7 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
         "peers": peers,
         "metadataLost": is_lost,
         "awaitedTrust": awaited_trust(snapshot),
+        "silentListener": snapshot.silent_listener(),
     })
     .to_string()
 }
@@ -225,6 +235,7 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         broken_links: broken_links(&links),
         reports_loss,
         awaited_trust,
+        silent_listener: from_json_bytes(bytes, &[]).ok().and_then(|field: SilentListenerField| field.silent_listener),
     })
 }
 

@@ -45,8 +45,13 @@ pub(crate) enum SpareRole {
 /// Nodes that cannot take over, each with the cause.
 pub(crate) type UnavailablePeers = BTreeMap<NodeId, String>;
 
-const FAULTS_OF_NODE: &[Reason] =
-    &[Reason::KafkaNotRunning, Reason::BrokerFenced, Reason::BrokerFrozen, Reason::NodeUnstable];
+const FAULTS_OF_NODE: &[Reason] = &[
+    Reason::KafkaNotRunning,
+    Reason::BrokerFenced,
+    Reason::BrokerFrozen,
+    Reason::NodeUnstable,
+    Reason::ListenerNotResponding,
+];
 
 impl PeerLink {
     pub fn reached(node_id: NodeId, address: Option<IpAddr>) -> Self {

@@ -178,7 +178,7 @@ fn run_printed_command(context: &CaseContext<'_>, cluster: &TestCluster, message
     context.verify_that(&format!("{printed} succeeds"), run_tools(context, cluster, printed)).map(drop)
 }
 
-fn set_dynamic(node: &TestNode, port: u16, key: &str, value: &str) -> Result<()> {
+pub(crate) fn set_dynamic(node: &TestNode, port: u16, key: &str, value: &str) -> Result<()> {
     let resource = ConfigResource::Node(node_id(node)?);
     let client = KraftletClient::read(&node.store_folder())?;
     client.query(&node.listener_at(port)?, async |kafka| kafka.alter_config(resource, key, Some(value)).await)

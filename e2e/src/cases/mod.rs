@@ -32,6 +32,7 @@ pub(crate) mod why_ended;
 pub(crate) mod effective_config;
 pub(crate) mod sibling_ca;
 pub(crate) mod replication;
+pub(crate) mod full_listener;
 pub(crate) mod reload;
 pub(crate) mod renewal_faults;
 pub(crate) mod engine;
@@ -95,6 +96,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         doctor::cases(),
         why_ended::cases(),
         replication::cases(),
+        full_listener::cases(),
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),

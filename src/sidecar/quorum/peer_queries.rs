@@ -12,6 +12,7 @@ use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client};
 use crate::agent_api;
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::network::DialError;
+use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain, steady_now};
 use crate::cluster::{ClusterNode, ProcessRoles};
 use crate::health::{AwaitedTrust, PeerStatus};
@@ -27,6 +28,7 @@ use crate::sidecar::quorum::listener_checks::ListenerChecks;
 pub struct PeerReports {
     pub links: BTreeMap<NodeId, PeerLink>,
     pub vitals: BTreeMap<NodeId, VitalSigns>,
+    pub silent_listeners: BTreeMap<NodeId, BoundedText>,
     pub stops: Vec<PeerShutdown>,
     pub quorums: Vec<(NodeId, QuorumEvaluation)>,
     /// The links that the agents of the peers report as broken.
@@ -70,6 +72,10 @@ impl PeerQueries {
         }
         self.failures.record(&mut reports.links, queried_at);
         reports.compare_vitals(&context.state.own_vitals.get());
+        // If this broker takes no new clients either, they lose nothing by its restart.
+        if context.publisher.latest().silent_listener().is_none() {
+            reports.exclude_silent_brokers();
+        }
         reports
     }
 }
@@ -113,6 +119,7 @@ impl PeerReports {
                     link.is_broker_only = roles.is_controller();
                 }
                 self.vitals.insert(node_id, status.vitals);
+                self.silent_listeners.extend(status.silent_listener.map(|cause| (node_id, cause)));
                 self.stops.push(PeerShutdown { node_id, roles, phase: status.shutdown, queried_at });
                 self.quorums.extend(status.quorum.map(|quorum| (node_id, quorum)));
                 self.with_loss.extend(status.reports_loss.then_some(node_id));
@@ -144,6 +151,14 @@ impl PeerReports {
             names.extend(certificates_between_nodes(context));
         }
         names
+    }
+
+    fn exclude_silent_brokers(&mut self) {
+        for (node_id, link) in self.links.iter_mut().filter(|(_, link)| link.failure.is_none()) {
+            let Some(cause) = self.silent_listeners.get(node_id) else { continue };
+            link.failure = Some(StopFinding::new(Reason::ListenerNotResponding, cause.as_str()));
+            link.is_broker_only = true;
+        }
     }
 
     /// Gives a failure to each peer that responds, but is far slower than the other nodes.

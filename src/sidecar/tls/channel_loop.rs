@@ -24,6 +24,7 @@ use crate::reload::{
 };
 use crate::sidecar::tls::publish_renewal::issuing_anchor;
 use crate::sidecar::tls::reload::listener_checks;
+use crate::sidecar::tls::silent_listeners::SilentListeners;
 use crate::{certificates, reload};
 
 /// One iteration of the loop, with the certificates that were installed when it began.
@@ -54,6 +55,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut written_note = Vec::new();
     let (mut verifications, mut last_number) = (context.state.verifications.subscribe(), 0);
     let mut connection: Option<KafkaConnection> = None;
+    let mut silent = SilentListeners::default();
     let heartbeat = context.state.watchdog.watch_loop("channels", HEARTBEAT_TIMEOUT, std::time::Instant::now());
     loop {
         heartbeat.record(std::time::Instant::now());
@@ -76,11 +78,18 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         round.record_engine_report(&mut observed);
         round.publish(&channel_statuses(&context.channels, &observed));
         write_start_note(&context, &observed, &mut written_note);
+
+        silent.record(
+            &reports,
+            context.publisher.latest().broker.as_ref().is_some_and(|broker| broker.status.may_serve()),
+        );
+        context.publisher.set_conditions("silent listeners", silent.condition(now));
+
         if connection.is_none() && !reports.iter().any(is_refused) {
             connection = round.open_connection().await;
         }
         let is_idle = connection.is_some() || reports.is_empty();
-        let pause = if is_idle { IDLE_INTERVAL } else { DISCONNECTED_INTERVAL };
+        let pause = if is_idle && !silent.has_timeout() { IDLE_INTERVAL } else { DISCONNECTED_INTERVAL };
         tokio::select! {
             () = connection_ended(&mut connection, Instant::now() + DISCONNECTED_INTERVAL) => connection = None,
             _ = timeout(pause, verifications.changed()) => {}

@@ -9,4 +9,5 @@ pub(super) mod open_orders;
 pub(super) mod revocation_watch;
 pub(super) mod peer_ca_watch;
 pub(super) mod renewal_loop;
+mod silent_listeners;
 pub(super) mod channel_loop;
