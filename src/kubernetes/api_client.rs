@@ -73,6 +73,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A read is repeated once, and the webhook has 5 s for its shortest review.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(4);
 
+/// For a port-forward, whose headers kube does not pass on.
+const USUAL_RETRY_AFTER: Duration = Duration::from_secs(1);
+
 /// Objects in a page of a list, as with kubectl. Only one of them is in memory at a time.
 const PAGE_SIZE: u32 = 500;
 
@@ -277,7 +280,13 @@ impl ApiClient {
             return Ok((Box::new(stream), forward_failure(forward.failure())));
         }
         let pods: kube::Api<Pod> = kube::Api::namespaced(self.client.clone(), self.namespace());
-        let mut forwarded = pods.portforward(pod, &[port]).await.map_err(port_forward_error)?;
+        let mut opened = pods.portforward(pod, &[port]).await.map_err(port_forward_error);
+        if let Err(ApiError::Rejected { code: 429, .. }) = opened {
+            sleep(USUAL_RETRY_AFTER).await;
+            opened = pods.portforward(pod, &[port]).await.map_err(port_forward_error);
+        }
+
+        let mut forwarded = opened?;
         let missing = || ApiError::unreachable("no stream was opened");
         let stream = forwarded.take_stream(port).ok_or_else(missing)?;
         let error = forwarded.take_error(port).ok_or_else(missing)?;

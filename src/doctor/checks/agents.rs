@@ -103,7 +103,7 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         let cause = format!("the agent is kraftlet {}; this is kraftlet {VERSION}", snapshot.agent.version);
         findings.push(agent.warning(Reason::AgentVersionMismatch, cause).with_next(NextCommand::Status));
     }
-    if let Err(error) = &report.liveness {
+    if let Err(error @ AgentError::Refused { status: 503, .. }) = &report.liveness {
         let cause = "one of the agent's loops is stuck; the kubelet will restart its container";
         let found = agent.critical(Reason::LoopStuck, cause).with_evidence(error_chain(error));
         findings.push(found.with_next(NextCommand::Describe));
@@ -273,6 +273,9 @@ mod tests {
         let older = agent_report("demo-0", |one| one.agent.version = BoundedText::new("0.0.0"));
         check(&[older], &[], &[agent(DoctorSeverity::Warning, "AgentVersionMismatch")]);
         let liveness = Err(AgentError::TimedOut { address: address() });
+        check(&[AgentReport { liveness, ..agent_report("demo-0", |_| ()) }], &[], &[]);
+        let [reason, message] = ["LoopStuck", "no heartbeat"].map(BoundedText::new);
+        let liveness = Err(AgentError::Refused { address: address(), status: 503, reason, message });
         let stuck = AgentReport { liveness, ..agent_report("demo-0", |_| ()) };
         check(&[stuck], &[], &[agent(DoctorSeverity::Critical, "LoopStuck")]);
         let leader =

@@ -67,7 +67,7 @@ pub fn different_reports(snapshots: &[&Snapshot]) -> impl Iterator<Item = Doctor
     let quorum = CheckedObject::new(DoctorArea::Quorum, "controller quorum");
     let evidence = "during an election, reports can differ for about a second";
     agent_api::disagreements(snapshots).into_iter().map(move |message| {
-        quorum.critical(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
+        quorum.warning(Reason::QuorumReportsMismatch, message).with_evidence(evidence).with_next(NextCommand::Status)
     })
 }
 

@@ -98,7 +98,7 @@ pub fn compare_links(
     while let Some(node) = most_suspect(&nodes, &failed, &reached, now) {
         let own: Vec<FailedLink<'_>> = failed.extract_if(.., |link| link.has_end(node)).collect();
         let has_other_ca = own.iter().all(|link| link.fault == LinkFault::UnknownCa);
-        findings.push(if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own) });
+        findings.push(if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own, now) });
     }
     findings
 }
@@ -156,7 +156,16 @@ fn most_suspect<'a>(
 }
 
 /// `links` are all to or from `node`.
-fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFinding {
+fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>], now: SystemTime) -> DoctorFinding {
+    if let [FailedLink { from, to, fault: LinkFault::Silent, .. }] = links
+        && node.snapshot.is_some_and(|snapshot| health::readyz(snapshot, now).passes())
+    {
+        let cause = format!("{} has not responded in time to the last query of {}", to.name(), from.name());
+        let found = CheckedObject::of_pod(DoctorArea::Network, node.name(), "network")
+            .warning(Reason::PeerNotResponding, cause);
+        return found.with_evidence_lines(evidence(links)).with_next(NextCommand::Describe);
+    }
+
     let sources = join_pods(links.iter().map(|link| link.from.name()).filter(|name| *name != node.name()));
     let targets = join_pods(links.iter().map(|link| link.to.name()).filter(|name| *name != node.name()));
     let is_name = links.iter().all(|link| link.fault == LinkFault::Name);
