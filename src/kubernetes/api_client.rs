@@ -57,6 +57,7 @@ pub struct ApiClient {
     response_timeout: Duration,
     budget: Arc<MemoryBudget>,
     kubectl_forwards: Option<Arc<KubectlForwards>>,
+    report_warning: fn(&str),
 }
 
 /// The kubelet's error after a forwarded stream has ended early. The stream may end when this is dropped.
@@ -149,7 +150,13 @@ impl ApiClient {
             response_timeout: RESPONSE_TIMEOUT,
             budget: Arc::default(),
             kubectl_forwards: None,
+            report_warning: |_| {},
         }
+    }
+
+    /// Passes on the warnings of the API server about each change that is no dry run.
+    pub(crate) fn with_warnings_to(self, report_warning: fn(&str)) -> Self {
+        Self { report_warning, ..self }
     }
 
     /// Makes all port-forwards with these processes, or without any.
@@ -313,6 +320,15 @@ impl ApiClient {
             sleep(wait).await;
             response = self.client.send(request.map(Body::from)).await.map_err(ApiError::unreachable)?;
         }
+        if method != Method::GET && !path.as_str().contains("dryRun") {
+            response
+                .headers()
+                .get_all(header::WARNING)
+                .iter()
+                .filter_map(warning_text)
+                .for_each(|text| (self.report_warning)(&text));
+        }
+
         let status = response.status();
         tracing::debug!("{method} {:.600}: {status}", path.as_str());
         if status.is_success() {
@@ -334,6 +350,11 @@ fn retry_after(response: &Response<Body>) -> Option<Duration> {
     let seconds = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     let wait = Duration::from_secs(seconds);
     (response.status() == StatusCode::TOO_MANY_REQUESTS && wait <= MAX_RETRY_AFTER).then_some(wait)
+}
+
+/// The API server writes `299 - "text"`, and escapes only quotes and backslashes.
+fn warning_text(header: &HeaderValue) -> Option<String> {
+    serde_json::from_slice(header.as_bytes().strip_prefix(b"299 - ")?).ok()
 }
 
 fn with_json(request: Builder, content_type: &str, object: &impl Serialize) -> ApiResult<JsonRequest> {

@@ -25,10 +25,11 @@ use nix::unistd::mkdtemp;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
-use crate::base::Reason;
+use crate::base::reporting::BoundedText;
+use crate::base::{Reason, Severity};
 use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::{ApiClient, KubectlForwards, KubectlProcess};
-use crate::program::{CommandError, Exit};
+use crate::program::{CommandError, Exit, print_note};
 use crate::session::network_proxy::uses_proxy_variable;
 
 /// The flags that are passed to kubectl, with the same names.
@@ -85,7 +86,8 @@ impl KubectlProxy {
         let (socket, deadline) = (self.folder.0.join(SOCKET), Instant::now() + START_TIMEOUT);
         loop {
             if UnixStream::connect(&socket).await.is_ok() {
-                return Ok(ApiClient::through_kubectl_proxy(&socket, namespace));
+                let api = ApiClient::through_kubectl_proxy(&socket, namespace);
+                return Ok(api.with_warnings_to(|text| print_note(Severity::Warning.label(BoundedText::new(text)))));
             }
             if let Some(message) = self.kubectl.exit_message() {
                 return Err(failure(message));

@@ -100,6 +100,13 @@ fn stop_that_would_delete_disks_changes_nothing() {
 }
 
 #[test]
+fn warning_of_the_api_server_is_printed() {
+    let proxied = installed();
+    proxied.objects.edit(STATEFUL_SET, |set| set["metadata"]["annotations"]["warning"] = json!(r#"no "backup""#));
+    check(&proxied, "stop events --confirm", 0, r#"warning: no "backup""#);
+}
+
+#[test]
 fn one_stopped_pool_is_a_fault() {
     let proxied = installed();
     let mut pool = stateful_set("events-broker", "10Gi");

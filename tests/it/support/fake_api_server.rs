@@ -307,6 +307,10 @@ pub(crate) async fn respond(objects: FakeApiObjects, request: Request<Bytes>) ->
     };
     let mut answer = Response::new(Full::new(Bytes::from(bytes)));
     *answer.status_mut() = StatusCode::from_u16(code).unwrap();
+    // As a webhook that warns about this object.
+    if let Some(warning) = response.pointer("/metadata/annotations/warning") {
+        answer.headers_mut().insert("warning", format!("299 - {warning}").parse().unwrap());
+    }
     answer
 }
 
