@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::base::ReportedError;
 use crate::cluster;
 use crate::cluster::{Cluster, ClusterIdentity};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ObjectMeta, SETTINGS_KEY};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ObjectMeta, SETTINGS_KEY, STOPPED_ANNOTATION};
 use crate::state::ca::status::ca_revision_key;
 use crate::state::records::{
     ConfigMapData, FORMAT_ANNOTATION, STATE_CONFIG_MAP, StateRecord, identity_key, log_ends_key,
@@ -108,6 +108,8 @@ impl<'a> RecordPlace<'a> {
 #[derive(Debug)]
 pub struct StoredSettings {
     pub cluster: Cluster,
+    /// Whether the chart's value `stopped` is set.
+    pub is_stopped: bool,
     data: ConfigMapData,
 }
 
@@ -115,11 +117,12 @@ impl StoredSettings {
     /// `None` if the settings are missing or invalid, which agents and `doctor` report.
     pub async fn read(api: &ApiClient, config_map: &str) -> Result<Option<Self>, ReportedError> {
         let source = RecordPlace::in_settings(api, config_map, StateRecord::Revocations);
-        let data =
-            find(api, config_map).await.map_err(|error| source.failure("read", &error))?.unwrap_or_default().data;
+        let StoredConfigMap { metadata, data } =
+            find(api, config_map).await.map_err(|error| source.failure("read", &error))?.unwrap_or_default();
+        let is_stopped = metadata.annotations.get(STOPPED_ANNOTATION).is_some_and(|value| value == "true");
         let parsed =
             data.get(SETTINGS_KEY).and_then(|text| cluster::parse_settings(SETTINGS_KEY, text.as_bytes()).ok());
-        Ok(parsed.map(|cluster| Self { cluster, data }))
+        Ok(parsed.map(|cluster| Self { cluster, is_stopped, data }))
     }
 
     /// Adds what only this ConfigMap has to the state of its cluster. Returns the records that have changed.

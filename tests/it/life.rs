@@ -107,6 +107,27 @@ fn warning_of_the_api_server_is_printed() {
 }
 
 #[test]
+fn start_leaves_a_stop_of_the_chart_to_its_value() {
+    let proxied = installed();
+    check(&proxied, "stop events --confirm", 0, "");
+    proxied.objects.edit(CONFIG_MAP, |map| map["metadata"]["annotations"]["kraftlet.dev/stopped"] = json!("true"));
+
+    check(&proxied, "start events --timeout 1s", 2, "set stopped to false");
+    assert_eq!(proxied.objects.get(STATEFUL_SET).unwrap()["spec"]["replicas"], 0);
+}
+
+#[test]
+fn start_skips_the_empty_stateful_set_of_a_removed_pool() {
+    let proxied = installed();
+    let mut removed = stateful_set("events-old", "10Gi");
+    removed["spec"]["replicas"] = json!(0);
+    proxied.objects.put(&format!("{STATEFUL_SET}-old"), removed);
+
+    check(&proxied, "stop events --confirm", 0, "");
+    check(&proxied, "start events --timeout 1s", 1, "0 of 2 are ready");
+}
+
+#[test]
 fn one_stopped_pool_is_a_fault() {
     let proxied = installed();
     let mut pool = stateful_set("events-broker", "10Gi");

@@ -77,6 +77,14 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
     args.cluster.run(global, "start", async |cluster| {
         let mut wanted = 0;
         for set in cluster.stateful_sets().await? {
+            if let Some(settings) = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await? {
+                check_not_stopped_by_chart(&settings)?;
+                let is_removed = settings.cluster.pools.iter().all(|pool| pool.stateful_set != set.metadata.name);
+                if is_removed && set.node_count() == 0 {
+                    continue;
+                }
+            }
+
             let replicas = match set.node_count() {
                 // It was scaled down by hand.
                 0 => pool_of(cluster, &set).await?.ordinals().len(),
@@ -101,6 +109,15 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
         cluster.progress.print(&format!("All pods of cluster {} are ready.", cluster.name));
         Ok(())
     })
+}
+
+fn check_not_stopped_by_chart(settings: &StoredSettings) -> Result<(), CommandError> {
+    if !settings.is_stopped {
+        return Ok(());
+    }
+    let message = "the chart's value stopped is true, so the next change of any value would stop the cluster again; to \
+                   start it, set stopped to false";
+    Err(CommandError::new(Exit::ActionRequired, Reason::ClusterStopped, message))
 }
 
 /// The webhook refuses such a stop too, but it may be of an earlier release, or not installed.
