@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::inject::refusal::InjectionRefusal;
-use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, positive_number, quantity_bytes};
+use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, positive_number, quantity_value};
 
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
@@ -59,10 +59,7 @@ fn parse(text: &str) -> Option<ContainerResources> {
 
 fn amount(quantity: &Value) -> Option<f64> {
     let Some(text) = quantity.as_str() else { return positive_number(&quantity.to_string()) };
-    match text.strip_suffix('m') {
-        Some(thousandths) => Some(positive_number(thousandths)? / 1000.0),
-        None => quantity_bytes(text),
-    }
+    quantity_value(text)
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ pub use object_meta::{ObjectMeta, OwnerReference};
 pub use pod::downward_api::{read_downward_api, read_environment};
 pub use pod::metadata::{PodMetadata, parse_pod_metadata};
 pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
+pub(crate) use quantity::quantity_value;
 pub use quantity::{STORAGE_REQUEST, positive_number, quantity_bytes, requested_storage};
 pub use resource::{ApiResource, ResourcePath};
 pub use response::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES, WatchStream, with_timeout};

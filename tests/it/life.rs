@@ -156,6 +156,17 @@ fn enlarge_reports_only_the_sizes_that_claims_have() {
 }
 
 #[test]
+fn enlarge_reads_a_size_in_thousandths() {
+    let proxied = installed();
+    proxied.objects.put(STATEFUL_SET, stateful_set("events", "1319413953331200m"));
+    set_claim_status(&proxied, &json!({"capacity": {"storage": "1229Gi"}}));
+
+    check(&proxied, "enlarge events --size 200Gi", 64, "cannot shrink to 200Gi");
+    check(&proxied, "enlarge events --size 1.2Ti", 0, "gives 1.2Ti");
+    assert!(proxied.deletions.lock().unwrap().is_empty());
+}
+
+#[test]
 fn interrupted_enlargement_brings_the_stateful_set_back() {
     for was_deleted in [false, true] {
         let proxied = installed();
