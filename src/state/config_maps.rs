@@ -35,6 +35,9 @@ struct StoredConfigMap {
 /// Another person, the webhook or a deployment tool may change the ConfigMap at the same time.
 const MAX_ATTEMPTS: usize = 5;
 
+/// Reloader restarts the pods that mount a changed ConfigMap, and the log ends change every ten seconds.
+const IGNORED_BY_RELOADER: &str = "reloader.stakater.com/ignore";
+
 impl<'a> RecordPlace<'a> {
     pub fn in_state(api: &'a ApiClient, cluster: &str, record: StateRecord) -> Self {
         Self { api, config_map: STATE_CONFIG_MAP, key: record.state_key(cluster) }
@@ -89,12 +92,18 @@ impl<'a> RecordPlace<'a> {
     async fn write(&self, version: Option<String>, text: &str) -> ApiResult<()> {
         let path = ApiResource::CONFIG_MAPS.named(self.api.namespace(), self.config_map)?;
         let data = json!({&self.key: text});
-        if version.is_some() || self.config_map != STATE_CONFIG_MAP {
+        if self.config_map != STATE_CONFIG_MAP {
             return self.api.patch(&path, &json!({"metadata": {"resourceVersion": version}, "data": data})).await;
         }
+        if version.is_some() {
+            let metadata = json!({"resourceVersion": version, "annotations": {IGNORED_BY_RELOADER: "true"}});
+            return self.api.patch(&path, &json!({"metadata": metadata, "data": data})).await;
+        }
+
         let (annotation, format) = FORMAT_ANNOTATION;
         let labels = json!({"app.kubernetes.io/managed-by": "kraftlet"});
-        let metadata = json!({"name": STATE_CONFIG_MAP, "labels": labels, "annotations": {annotation: format}});
+        let annotations = json!({annotation: format, IGNORED_BY_RELOADER: "true"});
+        let metadata = json!({"name": STATE_CONFIG_MAP, "labels": labels, "annotations": annotations});
         let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
         self.api.create::<IgnoredAny>(&path.collection(), &object).await.map(drop)
     }

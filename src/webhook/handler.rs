@@ -119,7 +119,7 @@ impl Webhook {
         tokio::join!(
             state_keeper::run(&self.api, &self.log_ends, reserve_memory),
             self.forming_clusters.run(&self.api),
-            self.log_ends.run(&self.api)
+            self.log_ends.run(&self.api, &self.metrics)
         );
     }
 

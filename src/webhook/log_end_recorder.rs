@@ -13,8 +13,10 @@ use tokio::time::{Instant, sleep};
 use crate::agent_api::{AgentTarget, fetch_log_ends};
 use crate::base::{HasReason, ReportedError, error_chain, lock};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE};
+use crate::pki::Fingerprint;
 use crate::program::run_concurrently;
 use crate::state::{LogEnds, RecordPlace};
+use crate::webhook::metrics::WebhookMetrics;
 use crate::workloads::Pod;
 
 /// The clusters by namespace and name, with the time at which they were last known to have a pod.
@@ -27,6 +29,8 @@ struct ClusterRecording {
     /// The agent that has reported last, and its cluster id. While it reports, no pods are listed.
     source: Option<(SocketAddr, String)>,
     has_failed: bool,
+    /// Of the record as this replica has last read or written it.
+    known_digest: Option<Fingerprint>,
 }
 
 /// A snapshot that is younger than this may pass as current. The kubelet renews its Lease as often.
@@ -60,7 +64,7 @@ impl LogEndRecorder {
     }
 
     /// Never returns.
-    pub(crate) async fn run(&self, api: &ApiClient) {
+    pub(crate) async fn run(&self, api: &ApiClient, metrics: &WebhookMetrics) {
         let mut recordings: BTreeMap<(String, String), ClusterRecording> = BTreeMap::new();
         loop {
             sleep(INTERVAL).await;
@@ -76,6 +80,7 @@ impl LogEndRecorder {
                 });
             }
             recordings = run_concurrently(MAX_CONCURRENT_CLUSTERS, rounds).await.into_iter().collect();
+            metrics.set_unrecorded_clusters(recordings.values().filter(|recording| recording.has_failed).count());
         }
     }
 }
@@ -95,9 +100,23 @@ impl ClusterRecording {
 
     async fn record(&mut self, api: &ApiClient, name: &str) -> Result<(), ReportedError> {
         let Some((agent, report)) = self.find_report(api, name).await? else { return Ok(()) };
-        RecordPlace::of_log_ends(api, name).change(|stored| Ok(report.in_place_of(stored))).await?;
+        let digest = Mutex::new(None);
+        let change = |stored: Option<&str>| {
+            let next = self.next_record(&report, stored);
+            *lock(&digest) = digest_of(next.as_deref().or(stored));
+            Ok(next)
+        };
+        RecordPlace::of_log_ends(api, name).change(change).await?;
+
+        self.known_digest = *lock(&digest);
         self.source = Some((agent, report.cluster_id));
         Ok(())
+    }
+
+    /// A record that has changed since the last round shows that another replica keeps it.
+    fn next_record(&self, report: &LogEnds, stored: Option<&str>) -> Option<String> {
+        let is_kept_by_other = self.known_digest.zip(digest_of(stored)).is_some_and(|(known, found)| known != found);
+        if is_kept_by_other { None } else { report.in_place_of(stored) }
     }
 
     /// `None` if the cluster is stopped, or has no leader.
@@ -118,6 +137,10 @@ impl ClusterRecording {
         let responses = run_concurrently(MAX_QUERIED_AGENTS, queries).await;
         responses.into_iter().max_by_key(|response| response.as_ref().ok().map(Option::is_some)).unwrap_or(Ok(None))
     }
+}
+
+fn digest_of(record: Option<&str>) -> Option<Fingerprint> {
+    record.map(|text| Fingerprint::of(text.as_bytes()))
 }
 
 /// Some agents whose Kafka runs. Those of ready pods are preferred.
@@ -147,5 +170,30 @@ async fn query_agent(agent: SocketAddr) -> Result<Option<(SocketAddr, LogEnds)>,
                 format!("the agent at {agent} does not report them; it may be older than 0.4.0, or unreachable");
             Err(ReportedError::retryable(error.reason(), message))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::LogPosition;
+
+    #[test]
+    fn one_replica_writes_and_the_other_takes_over() {
+        let mut replicas = [ClusterRecording::default(), ClusterRecording::default()];
+        let mut stored: Option<String> = None;
+        let mut writers = Vec::new();
+
+        for (end_offset, index) in (0..).zip([0, 1, 0, 1, 0, 1, 0, 0]) {
+            let nodes = [(0.try_into().unwrap(), LogPosition { epoch: 1, end_offset })];
+            if let Some(next) =
+                replicas[index].next_record(&LogEnds::new("a".to_owned(), nodes.into()), stored.as_deref())
+            {
+                stored = Some(next);
+                writers.push(index);
+            }
+            replicas[index].known_digest = digest_of(stored.as_deref());
+        }
+        assert_eq!(writers, [0, 1, 1, 1, 0]);
     }
 }

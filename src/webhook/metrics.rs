@@ -22,6 +22,7 @@ pub struct WebhookMetrics {
     durations: Histogram,
     certificate_not_after: Gauge,
     certificate_warning: Gauge,
+    unrecorded_clusters: Gauge,
     /// The last refusal of a disruption, by namespace and pod.
     refusals: Mutex<BTreeMap<(String, String), LastRefusal>>,
 }
@@ -53,6 +54,7 @@ impl Default for WebhookMetrics {
             durations,
             certificate_not_after: Gauge::default(),
             certificate_warning: Gauge::default(),
+            unrecorded_clusters: Gauge::default(),
             refusals: Mutex::default(),
         }
     }
@@ -93,6 +95,10 @@ impl WebhookMetrics {
         self.certificate_not_after.set(unix_seconds(not_after));
     }
 
+    pub(crate) fn set_unrecorded_clusters(&self, count: usize) {
+        self.unrecorded_clusters.set(count.try_into().unwrap_or(i64::MAX));
+    }
+
     /// In the text format of OpenMetrics 1.0.
     pub fn render(&self) -> String {
         let mut metrics = Registry::default();
@@ -105,6 +111,8 @@ impl WebhookMetrics {
         let name = "kraftlet_webhook_certificate_warning_timestamp";
         let help = "From when on the end of the serving certificate, or of one of its CAs, needs a person";
         metrics.register_with_unit(name, help, Unit::Seconds, self.certificate_warning.clone());
+        let help = "The running clusters whose log ends cannot be recorded, so that an old disk may pass as current";
+        metrics.register("kraftlet_webhook_unrecorded_clusters", help, self.unrecorded_clusters.clone());
         let refused = Family::<[(&str, String); 2], Gauge>::default();
         for ((namespace, pod), refusal) in lock(&self.refusals).iter() {
             let labels = [("pod_namespace", namespace.clone()), ("pod_name", pod.clone())];
