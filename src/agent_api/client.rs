@@ -188,7 +188,16 @@ pub async fn fetch_peer_certificates(
 }
 
 pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(), AgentError> {
-    fetch(target, AgentRequest::get(Probe::Livez.path()), |_| Ok(()), deadline).await
+    match send_request(target, AgentRequest::get(Probe::Livez.path()), deadline).await? {
+        // A failed probe has its checks as text.
+        (status @ StatusCode::SERVICE_UNAVAILABLE, body) => Err(AgentError::Refused {
+            address: target.to_string(),
+            status: status.as_u16(),
+            reason: BoundedText::new(Reason::LoopStuck),
+            message: BoundedText::new(String::from_utf8_lossy(&body)),
+        }),
+        response => require_success(target, response).map(drop),
+    }
 }
 
 /// Queries at the read port of an agent whether its node can be stopped safely. The inner error is the reason why not.

@@ -128,6 +128,16 @@ fn start_skips_the_empty_stateful_set_of_a_removed_pool() {
 }
 
 #[test]
+fn only_a_failed_probe_is_a_stuck_loop() {
+    let proxied = installed();
+    let is_reported = [503, 429].map(|status| {
+        proxied.agents.lock().unwrap().get_mut("events-0").unwrap().insert("/livez", (status, json!("failed")));
+        run_plugin(&proxied, PROXY_SCRIPT, "doctor").1.contains("LoopStuck")
+    });
+    assert_eq!(is_reported, [true, false]);
+}
+
+#[test]
 fn one_stopped_pool_is_a_fault() {
     let proxied = installed();
     let mut pool = stateful_set("events-broker", "10Gi");
