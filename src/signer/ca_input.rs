@@ -42,7 +42,7 @@ fn import(
     if stored.metadata.name == owner.copy_name() {
         stored.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), input.allowed_names.clone());
     }
-    let Some(imported) = state::import_ca(&stored, input, now)? else { return Ok(stored) };
+    let imported = state::import_ca(&stored, input, now)?.unwrap_or(stored);
 
     // `kubectl replace` drops the annotation, and no pod would get a certificate.
     if !has_allowed_names

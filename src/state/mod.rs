@@ -23,7 +23,7 @@ mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use ca::import::with_unknown_clients;
+pub(crate) use ca::import::{KEY_KEPT, retired_cas, with_unknown_clients};
 pub use ca::import::{first_copy, import_ca};
 pub use ca::input::parse_input;
 pub(crate) use ca::input::{INPUT, SecretWriter, parse_input_name};

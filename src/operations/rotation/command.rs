@@ -21,7 +21,7 @@ use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, StepError, with_cluster,
 };
 use crate::state;
-use crate::state::{CaOrigin, INPUT, RecordPlace};
+use crate::state::{CaOrigin, INPUT, KEY_KEPT, RecordPlace};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -173,6 +173,7 @@ impl Rotation<'_> {
             let step = self.plan(&observed, acted_at.elapsed() < SIDECAR_WAIT);
             if step.stage == RotationStage::Idle && stage != RotationStage::Idle && step.holds.is_empty() {
                 self.record_revision(&observed).await;
+                self.check_key_is_replaced(&observed)?;
                 self.print_result(first_signing, &observed);
                 return Ok(());
             }
@@ -217,6 +218,21 @@ impl Rotation<'_> {
 
     async fn observe(&self) -> Result<ObservedRotation, CommandError> {
         self.progress.retry_until("observing", async || self.observer.observe().await).await
+    }
+
+    /// A tool may have renewed the CA with its key, or may have put the former CA back.
+    fn check_key_is_replaced(&self, observed: &ObservedRotation) -> Result<(), CommandError> {
+        if !observed.secret.metadata.annotations.contains_key(KEY_KEPT) {
+            return Ok(());
+        }
+
+        let message =
+            "the last change of your Secret has kept the key of the CA, so none of its certificates is locked out";
+        if self.args.lock_out.is_empty() {
+            self.progress.print(message);
+            return Ok(());
+        }
+        Err(CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, format!("{message}; put a new key there")))
     }
 
     /// With this record, the signer refuses an older CA also after the loss of the whole Kubernetes.

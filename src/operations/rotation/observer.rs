@@ -2,7 +2,6 @@
 //!
 //! This file does I/O.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -30,8 +29,6 @@ pub(crate) struct RotationObserver<'a> {
     pub secrets: CaSecrets<'a>,
     /// As they were when the command began.
     pub settings: Cluster,
-    /// The anchors that the Secret has had since then.
-    seen_anchors: RefCell<AnchorFingerprints>,
     orders_port: u16,
     quiet_period: Duration,
 }
@@ -58,24 +55,15 @@ impl<'a> RotationObserver<'a> {
         if !used_certificates(&settings).any(CertificateConfig::is_from_signer) {
             return Err(other_source_refusal(&settings, &session.flags));
         }
-        Ok(Self {
-            session,
-            secrets: CaSecrets::new(session).await?,
-            settings,
-            seen_anchors: RefCell::default(),
-            orders_port,
-            quiet_period,
-        })
+        Ok(Self { session, secrets: CaSecrets::new(session).await?, settings, orders_port, quiet_period })
     }
 
     /// The Secret is read first. What nodes and clients report afterwards is then at least as new.
     pub(crate) async fn observe(&self) -> Result<ObservedRotation, StepError> {
         let session = self.session;
         let (secret, issuer) = self.secrets.read().await?;
-        let mut cas =
+        let cas =
             CaGenerations::of(&self.secrets.owner, &secret, &issuer).ok_or_else(|| untrusted_ca_refusal(&secret))?;
-        self.seen_anchors.borrow_mut().extend(fingerprints(&cas.all));
-        cas.seen = self.seen_anchors.borrow().clone();
         let mut data = session.config_map(TRUST_CONFIG_MAP).await?.data;
         let revision = data.remove(&ca_revision_key(&session.cluster));
         let published = data.remove(&format!("{}.crt", session.cluster));
@@ -180,7 +168,7 @@ fn node_store(
     // The files in `trust` add anchors that stay.
     let is_former = |anchor: &&AnchorSnapshot| {
         let is_from_source = config.trust_anchor_files.is_empty()
-            || cas.seen.contains(&anchor.fingerprint)
+            || cas.retired.contains(&anchor.fingerprint)
             || cas.is_sibling(anchor.subject.as_str());
         is_from_source && !named.contains(&anchor.fingerprint)
     };
@@ -198,8 +186,8 @@ fn node_store(
     let mut needed = trust.needed_anchors.as_ref().map(|needed| AnchorFingerprints::from_iter(needed.iter().copied()));
     // A leaf of the signing CA also verifies under a trusted root, but does not need it.
     if let Some(needed) = needed.as_mut().filter(|needed| needed.contains(&signing)) {
-        needed.retain(|anchor| *anchor == signing || !cas.covering.contains(anchor));
-        leaf_anchor = leaf_anchor.map(|anchor| if cas.covering.contains(&anchor) { signing } else { anchor });
+        leaf_anchor = leaf_anchor.map(|anchor| if needed.contains(&anchor) { signing } else { anchor });
+        needed.retain(|anchor| *anchor == signing);
     }
 
     Some(NodeStore {

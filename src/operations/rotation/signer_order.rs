@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 
 use crate::certificates::AnchorFingerprints;
 use crate::pki::{Certificate, is_anchored};
-use crate::state::{CaOwner, CaSecret, IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE, certificates, old_anchors};
+use crate::state::{
+    CaOwner, CaSecret, IssuingCa, NEXT_TRUSTED_SINCE, OLD_UNTIL, ROTATE, certificates, old_anchors, retired_cas,
+};
 
 /// The trust anchors of one cluster, by their roles.
 #[derive(Debug, Clone)]
@@ -17,10 +19,8 @@ pub(crate) struct CaGenerations {
     pub old: Vec<Certificate>,
     /// With those that a user's `ca.crt` adds.
     pub all: Vec<Certificate>,
-    /// The anchors and roots under which the signing CA verifies.
-    pub covering: AnchorFingerprints,
-    /// Those that earlier observations have found in the Secret.
-    pub seen: AnchorFingerprints,
+    /// Those that a user's Secret has had before.
+    pub retired: AnchorFingerprints,
     owner: CaOwner,
     /// Whether the signer has not carried out an order yet, or has not recorded that it has published the next CA.
     pub has_pending_step: bool,
@@ -49,8 +49,6 @@ impl CaGenerations {
         };
         let signing = anchor_of("tls.crt")?;
         let next = state.next.and_then(|_| anchor_of("next.crt"));
-        let known = issuer.anchors.iter().chain(&issuer.roots);
-        let covering = known.filter(|ca| issuer.is_anchored_in(std::slice::from_ref(ca))).map(Certificate::fingerprint);
 
         let is_preparing_next = state.next.map_or(state.is_requested, |next| next.trusted_since.is_none());
         let long_ago = LONG_AGO.parse::<Timestamp>().ok().map(SystemTime::from);
@@ -60,18 +58,16 @@ impl CaGenerations {
             next,
             old,
             all: issuer.anchors.clone(),
-            covering: covering.collect(),
-            seen: AnchorFingerprints::new(),
+            retired: retired_cas(secret),
             owner: owner.clone(),
             has_pending_step: is_preparing_next || is_ordered,
         })
     }
 
-    /// Whether this is the subject of an earlier CA of the same cluster. A user's keeps its subject, and those that the
-    /// signer creates differ in their last word.
+    /// Whether this is the subject of a CA that the signer has created for the same cluster.
     pub(crate) fn is_sibling(&self, subject: &str) -> bool {
         let suffix = subject.rsplit(' ').next().unwrap_or_default();
-        subject == self.signing.subject() || subject == format!("CN={}", self.owner.common_name(suffix))
+        subject == format!("CN={}", self.owner.common_name(suffix))
     }
 }
 

@@ -8,6 +8,7 @@
 //!
 //! The first row covers a renewal with the same key, a new CA below a trusted root, and an overlap that a user makes.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use crate::base::{Reason, ReportedError};
@@ -24,6 +25,10 @@ use crate::state::ca::secret::{
 use crate::state::ca::status::PublishedCaStatus;
 use crate::state::ca::steps::without_next_ca;
 
+/// On a copy whose last import has brought no new key, although it looks like a change of the CA.
+pub(crate) const KEY_KEPT: &str = "kraftlet.dev/key-kept";
+
+/// Each line has the digest of a key, and the fingerprint of its certificate.
 const RETIRED: &str = "retired-cas";
 
 /// Ten years of cert-manager's default.
@@ -53,6 +58,12 @@ pub fn import_ca(stored: &CaSecret, input: &IssuingCa, now: SystemTime) -> Resul
     check_input(input, now)?;
     update_retired(&mut copy, &present, input)?;
 
+    let signing = present.ca.certificate();
+    copy.metadata.annotations.remove(KEY_KEPT);
+    if input.ca.key().matches(signing) && (input.ca.certificate() != signing || next_certificate(&copy).is_some()) {
+        copy.metadata.annotations.insert(KEY_KEPT.to_owned(), "true".to_owned());
+    }
+
     let is_trusted = if next_certificate(&copy).is_some() {
         present.ca.certificate().is_same_ca(input.ca.certificate()) && input.is_anchored_in(&present.anchors)
     } else {
@@ -71,6 +82,12 @@ pub(crate) fn with_unknown_clients(mut copy: CaSecret) -> CaSecret {
         copy.metadata.annotations.insert(CLIENTS_UNTIL.to_owned(), until);
     }
     copy
+}
+
+/// The certificates that earlier inputs have had.
+pub(crate) fn retired_cas(copy: &CaSecret) -> BTreeSet<Fingerprint> {
+    let noted = copy.data.get(RETIRED).and_then(|text| str::from_utf8(text.expose()).ok()).unwrap_or_default();
+    noted.lines().filter_map(|line| line.split_once(' ')?.1.parse().ok()).collect()
 }
 
 fn has_imported(stored: &CaSecret, input: &IssuingCa) -> Result<bool, ReportedError> {
@@ -132,23 +149,28 @@ fn update_retired(copy: &mut CaSecret, present: &IssuingCa, input: &IssuingCa) -
     let noted = copy.data.remove(RETIRED).unwrap_or_default();
     let noted = String::from_utf8_lossy(noted.expose());
     let is_retired = |anchor: &&Certificate| {
-        noted.contains(&key_digest(anchor)) && !present.is_anchored_in(std::slice::from_ref(anchor))
+        // Retired issuers may be below a root that only clients have had so far.
+        let is_root = !noted.is_empty() && present.roots.iter().any(|root| root.is_same_ca(anchor));
+        is_root || noted.contains(&key_digest(anchor)) && !present.is_anchored_in(std::slice::from_ref(anchor))
     };
     let returning = Vec::from_iter(input.anchors.iter().filter(is_retired));
     let confirmation = Vec::from_iter(returning.iter().map(|anchor| key_digest(anchor))).join(",");
     if copy.metadata.annotations.remove(RESTORE).as_ref() != Some(&confirmation) && !returning.is_empty() {
         let subjects = Vec::from_iter(returning.iter().map(|anchor| anchor.subject())).join(" and ");
         let message = format!(
-            "the key of {subjects} has been retired; put a later CA there. To accept all certificates of that key \
+            "the nodes would trust {subjects}, and with it a key that has been retired. To accept all its certificates \
              again, also leaked ones: `kubectl annotate secret {} -n {} --overwrite {RESTORE}={confirmation}`",
             copy.metadata.name, copy.metadata.namespace
         );
         return Err(ReportedError::new(Reason::CaInputRefused, message));
     }
 
-    let mut retired = Vec::from_iter(certificates(copy, INPUT_ANCHORS)?.iter().map(key_digest));
+    let replaced = union(&certificates(copy, INPUT_ANCHORS)?, std::slice::from_ref(present.ca.certificate()));
+    let mut retired = Vec::from_iter(replaced.iter().map(|ca| format!("{} {}", key_digest(ca), ca.fingerprint())));
     retired.extend(noted.lines().map(str::to_owned));
-    retired.retain(|digest| input.anchors.iter().all(|anchor| key_digest(anchor) != *digest));
+    retired.retain(|line| {
+        input.anchors.iter().chain([input.ca.certificate()]).all(|kept| !line.starts_with(&key_digest(kept)))
+    });
     retired.truncate(MAX_RETIRED);
     if !retired.is_empty() {
         copy.data.insert(RETIRED.to_owned(), SecretBytes::new(retired.join("\n")));

@@ -136,16 +136,20 @@ fn unusable_input_changes_nothing() {
     let half = TestCa { certificate: second.certificate.clone(), key: first.key.clone() };
     let mut expired = aged_ca("company", 90, 0);
     expired.not_after = rcgen::date_time_ymd(2020, 1, 1);
-    let mut without_names = users_secret(SECRET, &second, &[]);
-    without_names["metadata"]["annotations"] = json!({});
+    let without_names = |ca| {
+        let mut secret = users_secret(SECRET, ca, &[]);
+        secret["metadata"]["annotations"] = json!({});
+        secret
+    };
 
     for (written, cause) in [
+        (without_names(&first), "no subject is allowed"),
         (users_secret(SECRET, &half, &[]), "the key does not belong"),
         (users_secret(SECRET, &TestCa { certificate: String::new(), ..company_ca() }, &[]), "has no tls.crt"),
         (users_secret(SECRET, &second, &[&first]), "ca.crt has neither"),
         (users_secret(SECRET, &self_signed(&expired), &[]), "is valid only from"),
         (users_secret(SECRET, &self_signed(&CertificateParams::default()), &[]), "is not a CA"),
-        (without_names, "no subject is allowed"),
+        (without_names(&second), "no subject is allowed"),
     ] {
         bench.objects.put(SECRET, written);
         await_refusal(&bench, cause);
@@ -167,6 +171,10 @@ fn same_key_needs_no_stages() {
 
     overwrite(&bench, &renewed, &[&renewed]);
     expect(&bench, &renewed, &[&renewed]);
+    assert_eq!(
+        bench.objects.get(&copy_path(SECRET)).unwrap()["metadata"]["annotations"]["kraftlet.dev/key-kept"],
+        "true"
+    );
 }
 
 #[test]
@@ -182,6 +190,13 @@ fn root_in_ca_crt_stays_trusted_until_the_annotation() {
     annotate(&bench, SECRET, "kraftlet.dev/anchors", "issuer");
     expect(&bench, &second, &[&second]);
     assert_eq!(bench.objects.get(TRUST).unwrap()["data"]["events.roots.pem"], root.certificate);
+
+    // Either would bring the first issuer back.
+    overwrite(&bench, &second, &[&root]);
+    await_refusal(&bench, "would trust CN=company");
+    overwrite(&bench, &first, &[]);
+    await_refusal(&bench, "would trust CN=issuer");
+    expect(&bench, &second, &[&second]);
 }
 
 #[test]

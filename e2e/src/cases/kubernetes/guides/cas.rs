@@ -17,6 +17,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         reader.follow("how-to/other-clients.md#Node ports")?;
         restore_ca(kafka, reader)?;
         change_to_own_ca(reader)?;
+        refuse_same_key_after_leak(reader)?;
         restore_old_backup(kafka, reader)?;
         reader.follow("how-to/back-up-and-restore.md#Order a new CA")?;
         kafka.renew_all()
@@ -59,6 +60,14 @@ fn change_to_own_ca(reader: &PageReader<'_>) -> Result<()> {
     reader.run("cp root.crt billing/ca.crt\n", "")?;
     expect_record(reader)?;
     reader.run(&format!("cd old; ! {CONSUME}\n"), "alert")
+}
+
+/// The nodes take the renewed certificate, and its clients stay.
+fn refuse_same_key_after_leak(reader: &PageReader<'_>) -> Result<()> {
+    reader.run("openssl x509 -in issuer.crt -CA root.crt -CAkey root.key -days 2000 -out renewed.crt; mv renewed.crt issuer.crt\n", "")?;
+    reader.follow("how-to/own-ca.md#1. Store the CA")?;
+    reader.run("! kubectl kraftlet rotate-ca --lock-out all --timeout 2m\n", "a new key there")?;
+    expect_record(reader)
 }
 
 /// The backup is from before the change to one's own CA.
