@@ -9,10 +9,11 @@ use std::time::SystemTime;
 use crate::base::{Reason, ReportedError, lock};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 use crate::signer::ca_input::CaInput;
+use crate::signer::ca_revision::CaRevision;
 use crate::signer::refusal::SignerRefusal;
 use crate::signer::trust::PublishedTrust;
 use crate::state;
-use crate::state::{CA_ANNOTATION, CaOwner, CaSecret, INPUT, SecretWriter};
+use crate::state::{CA_ANNOTATION, CaOwner, CaSecret, INPUT, OLD_UNTIL, SecretWriter};
 
 #[derive(Debug)]
 pub(crate) struct CaCopies {
@@ -42,11 +43,6 @@ impl CaCopies {
         lock(&self.in_use).clear();
     }
 
-    /// The name of the Secret that the signer writes for this cluster.
-    pub(crate) fn secret_name(&self, owner: &CaOwner) -> String {
-        lock(&self.in_use).get(owner).map_or_else(|| owner.to_string(), |secret| secret.metadata.name.clone())
-    }
-
     /// The clusters that have the Secret with this name as their copy or as their input.
     pub(crate) fn users_of(&self, name: &str) -> Vec<CaOwner> {
         let is_related = |secret: &CaSecret| {
@@ -61,6 +57,7 @@ impl CaCopies {
         owner: &CaOwner,
         named: CaSecret,
         published: Option<&PublishedTrust>,
+        known: &[CaRevision],
     ) -> Result<(CaSecret, Option<CaInput>), SignerRefusal> {
         let writer = SecretWriter::of(&named);
         let stored = if writer == SecretWriter::Signer { None } else { self.find(&owner.copy_name()).await? };
@@ -76,7 +73,11 @@ impl CaCopies {
 
         let input = state::parse_input(owner, &named);
         let copy = match stored {
-            Some(stored) if is_current(&stored, &input, published) => stored,
+            Some(stored) if is_from_older_backup(&stored, &input, known) => {
+                let copy = self.new_copy(owner, &named, None).map_err(SignerRefusal::unusable_ca)?;
+                self.write(Some(stored), &copy).await.map_err(SignerRefusal::api_error(SECRET))?
+            }
+            Some(stored) if is_current(&stored, &input, published) => without_withdrawn_cas(stored, published),
             outdated => {
                 let copy = self.new_copy(owner, &named, published).map_err(SignerRefusal::unusable_ca)?;
                 self.write(outdated, &copy).await.map_err(SignerRefusal::api_error(SECRET))?
@@ -147,6 +148,21 @@ fn is_current(copy: &CaSecret, input: &CaInput, published: Option<&PublishedTrus
         // Nothing shows that a node needs the CA of the copy, so a usable successor needs no stages.
         None => input.is_anchored_in(&issuer.anchors) || state::import_ca(copy, input, SystemTime::now()).is_err(),
     }
+}
+
+/// Whether the cluster has left the CAs of the copy behind, and the user's Secret has another one.
+fn is_from_older_backup(copy: &CaSecret, input: &CaInput, known: &[CaRevision]) -> bool {
+    let (Ok(issuer), Ok(input)) = (state::parse_ca_secret(copy), input) else { return false };
+    issuer.anchors != input.anchors && known.iter().any(|revision| revision.is_later_than(&issuer))
+}
+
+/// After a rollback, an earlier signer publishes only what the user's Secret has. That ends the last stage.
+fn without_withdrawn_cas(copy: CaSecret, published: Option<&PublishedTrust>) -> CaSecret {
+    let old = state::old_anchors(&copy).unwrap_or_default();
+    if old.is_empty() || published.is_none_or(|published| published.has_any_of(&old)) {
+        return copy;
+    }
+    state::with_time(copy, OLD_UNTIL, SystemTime::UNIX_EPOCH)
 }
 
 /// Takes over the data and kraftlet's annotations. Those of other tools would let these claim the Secret.

@@ -46,12 +46,16 @@ impl CaRevision {
         self.cluster == cluster_id.map(digest).unwrap_or_default()
     }
 
+    pub(crate) fn is_later_than(&self, issuer: &IssuingCa) -> bool {
+        let stored = Self::of(issuer);
+        let may_be_same_cluster =
+            self.cluster.is_empty() || stored.cluster.is_empty() || self.cluster == stored.cluster;
+        may_be_same_cluster && self.number > stored.number && self.anchors != stored.anchors
+    }
+
     /// Refuses a CA that is older than this revision of the same cluster. `secret` is the signer's, in `namespace`.
     pub(crate) fn check(&self, issuer: &IssuingCa, namespace: &str, secret: &str) -> Result<(), SignerRefusal> {
-        let stored = Self::of(issuer);
-        let is_of_other_cluster =
-            !self.cluster.is_empty() && !stored.cluster.is_empty() && self.cluster != stored.cluster;
-        if self.number <= stored.number || self.anchors == stored.anchors || is_of_other_cluster {
+        if !self.is_later_than(issuer) {
             return Ok(());
         }
 

@@ -5,6 +5,7 @@
 //!
 //! This file does I/O.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -64,6 +65,8 @@ pub struct CaStore {
     former_cas: FormerCaStore,
     copies: CaCopies,
     lost: Mutex<LostCas>,
+    /// What a node or the state has shown, while it is later than the stored CA.
+    later_revisions: Mutex<BTreeMap<CaOwner, CaRevision>>,
     deadlines: Mutex<CaDeadlines>,
     /// PEM: the trust anchors of the signer's own CA, as they were read last.
     serving_anchors: Mutex<Option<String>>,
@@ -119,6 +122,7 @@ impl CaStore {
             creation_lock: tokio::sync::Mutex::default(),
             full_namespaces: Mutex::default(),
             lost: Mutex::default(),
+            later_revisions: Mutex::default(),
             deadlines: Mutex::default(),
             serving_anchors: Mutex::default(),
         }
@@ -200,10 +204,17 @@ impl CaStore {
         Ok(self.insert_cached(owner, &secret, issuer))
     }
 
-    /// Refuses if the stored CA is older than one that the cluster has had.
+    /// Refuses if the stored CA is older than one that the cluster has had. All other requests are then refused too.
     pub(crate) async fn check_revision(&self, owner: &CaOwner, known: &CaRevision) -> Result<(), SignerRefusal> {
         let issuer = self.issuing_ca(owner, Duration::ZERO).await?;
-        known.check(&issuer, &self.namespace, &self.copies.secret_name(owner))
+        if !known.is_later_than(&issuer) {
+            return Ok(());
+        }
+
+        let _lock = self.lock_owner(owner).await;
+        lock(&self.later_revisions).insert(owner.clone(), known.clone());
+        lock(&self.cache).remove(owner);
+        self.find(owner).await.map(drop)
     }
 
     /// The CAs to maintain after a change of this Secret. `named` is the owner by its name.
@@ -447,6 +458,7 @@ impl CaStore {
             Some(_) | None => self.recover(owner).await?,
         };
         lock(&self.lost).remove(owner);
+        lock(&self.later_revisions).remove(owner);
         Ok(found)
     }
 
@@ -458,11 +470,16 @@ impl CaStore {
 
         state::check_format(&named).map_err(SignerRefusal::unusable_ca)?;
         let published = self.publisher.observe(owner).await?;
-        let (secret, input) = self.copies.resolve(owner, named, published.as_ref()).await?;
+        let mut known = Vec::from_iter(self.publisher.bundle_revision(owner).await?);
+        known.extend(published.as_ref().and_then(|published| published.revision.clone()));
+        known.extend(lock(&self.later_revisions).get(owner).cloned());
+        known.sort_by_key(|revision| Reverse(revision.number));
+
+        let (secret, input) = self.copies.resolve(owner, named, published.as_ref(), &known).await?;
         let (secret, issuer) = self.parse_unless_superseded(owner, secret).await?;
 
-        if let Some(latest) = published.and_then(|published| published.revision) {
-            let checked = latest.check(&issuer, &self.namespace, &secret.metadata.name);
+        for revision in &known {
+            let checked = revision.check(&issuer, &self.namespace, &secret.metadata.name);
             checked.inspect_err(|refusal| self.report_lost(owner, refusal))?;
         }
 

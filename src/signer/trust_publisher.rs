@@ -97,6 +97,13 @@ impl TrustPublisher {
         }
     }
 
+    /// A restored ConfigMap may be older than the ClusterTrustBundle.
+    pub(crate) async fn bundle_revision(&self, owner: &CaOwner) -> Result<Option<CaRevision>, SignerRefusal> {
+        let Some(name) = self.bundle_name(owner).filter(|_| !self.lacks_bundles()) else { return Ok(None) };
+        let published = self.observe_trust_bundle(&name).await.map_err(SignerRefusal::api_error(BUNDLE))?;
+        Ok(published.and_then(|published| published.revision))
+    }
+
     /// What the ConfigMap has. Unlike a ClusterTrustBundle, it ends with its namespace.
     pub(crate) async fn observe_in_namespace(&self, owner: &CaOwner) -> Result<Option<PublishedTrust>, SignerRefusal> {
         self.observe_config_map(owner).await.map_err(SignerRefusal::api_error(CONFIG_MAP))
@@ -118,6 +125,10 @@ impl TrustPublisher {
         }))
     }
 
+    fn lacks_bundles(&self) -> bool {
+        lock(&self.no_bundles_at).is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL)
+    }
+
     fn bundle_name(&self, owner: &CaOwner) -> Option<String> {
         match owner {
             CaOwner::Cluster { namespace, cluster } => {
@@ -136,7 +147,7 @@ impl TrustPublisher {
     }
 
     async fn publish_trust_bundle(&self, name: &str, pem: &str, revision: &str) -> ApiResult<()> {
-        if lock(&self.no_bundles_at).is_some_and(|at| at.elapsed() < DISCOVERY_INTERVAL) {
+        if self.lacks_bundles() {
             return Ok(());
         }
         let bundle = json!({

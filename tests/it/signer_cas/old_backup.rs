@@ -14,6 +14,7 @@ const STATE: &str = "/api/v1/namespaces/prod/configmaps/kraftlet-state";
 /// Returns whether the signer has waited for a confirmation. `remaining` is all that has outlasted the loss.
 fn is_noticed_by(remaining: &str) -> bool {
     let (mut bench, first) = running_cluster();
+    let old_trust = bench.objects.get(TRUST).unwrap();
     let backup = bench.objects.get(SECRET).unwrap();
     annotate(&bench, SECRET, "kraftlet.dev/rotate", "now");
     complete_rotation(&bench, SECRET);
@@ -25,6 +26,9 @@ fn is_noticed_by(remaining: &str) -> bool {
 
     bench.kill_signers();
     [TRUST, BUNDLE, STATE].into_iter().filter(|path| *path != remaining).for_each(|path| bench.objects.remove(path));
+    if remaining == BUNDLE {
+        bench.objects.put(TRUST, old_trust);
+    }
     let evidence = bench.objects.get(remaining);
     bench.objects.put(SECRET, backup);
     bench.start_signer("one", ARGUMENTS);
@@ -38,6 +42,7 @@ fn is_noticed_by(remaining: &str) -> bool {
     let Err(refusal) = fetch().map_err(|error| error.to_string()) else { return false };
     assert!(refusal.ends_with("[CaLost]") && refusal.contains(first.anchors()[0].subject()), "{refusal}");
     assert_eq!(bench.objects.get(remaining), evidence);
+    assert_eq!(bench.fetch_error(), refusal, "a node without a note waits too");
 
     confirm(&bench, &refusal);
     assert_eq!(wait_for("a certificate", || fetch().ok()).anchors(), first.anchors());

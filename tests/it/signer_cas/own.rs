@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::signer_cas::{
     SECRET, TestCa, annotate, certificates, complete_rotation, confirm, copy_path, end_stage, publish, published,
-    secret,
+    secret, wait_until_lost,
 };
 use crate::support::aged_ca::aged_ca;
 use crate::support::signer_bench::{SignerTestBench, TRUST};
@@ -278,4 +278,36 @@ fn other_secret_is_followed_and_its_root_is_only_for_clients() {
     bench.objects.put(&path, users_secret(&path, &second, &[&root]));
     expect(&bench, &first, &[&first, &second]);
     assert_eq!(bench.objects.get(TRUST).unwrap()["data"]["events.roots.pem"], root.certificate);
+}
+
+#[test]
+fn old_ca_that_a_rollback_has_withdrawn_stays_out() {
+    let [first, second] = [company_ca(), company_ca()];
+    let mut bench = start_with(&first, &first);
+    overwrite(&bench, &second, &[]);
+    end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
+
+    bench.kill_signers();
+    publish(&bench, &second.certificate);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &second, &[&second]);
+}
+
+#[test]
+fn users_present_secret_ends_the_wait_for_an_old_copy() {
+    let [first, second] = [company_ca(), company_ca()];
+    let mut bench = start_with(&first, &first);
+    let copy = copy_path(SECRET);
+    let backup = [SECRET, &copy, TRUST].map(|path| (path, bench.objects.get(path).unwrap()));
+    overwrite(&bench, &second, &[]);
+    complete_rotation(&bench, &copy);
+    expect(&bench, &second, &[&second]);
+
+    bench.kill_signers();
+    backup.into_iter().for_each(|(path, object)| bench.objects.put(path, object));
+    bench.start_signer("one", FLAGS);
+    wait_until_lost(&bench, "prod.events", "CaLost");
+
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &second, &[&second]);
 }
