@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set, variables};
-use crate::inject::claims::{check_claims, is_recreation};
+use crate::inject::claims::{is_recreation, plan_claims};
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
@@ -52,7 +52,7 @@ fn pod(request: &AdmissionRequest) -> &Value {
     request.object.pointer("/spec/template").filter(|_| is_template).unwrap_or(&request.object)
 }
 
-/// The plan, with the settings in the ConfigMap that the pod names. StatefulSets are only checked.
+/// The plan, with the settings in the ConfigMap that the pod names. The pod template of a StatefulSet is only checked.
 pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config: &InjectionConfig) -> PlanResult {
     let (object, namespace) = (&request.object, request.namespace.as_str());
     if request.resource.resource == "pods" {
@@ -62,14 +62,16 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
         return Ok(InjectionPlan::default());
     }
     let config_map = annotation(pod(request), CLUSTER_ANNOTATION).unwrap_or_default();
-    check_claims(request, cluster.as_ref().map_or(config_map, |cluster| &cluster.name))?;
+    let InjectionPlan { operations, mut warnings } =
+        plan_claims(request, cluster.as_ref().map_or(config_map, |cluster| &cluster.name))?;
     // Missing settings may follow in the same file, or exist only in the same dry run. But if the pods already used
     // settings before, the next pod would be refused.
     let before = request.old_object.pointer("/spec/template").map(injection_request::parse);
     let may_be_missing = request.dry_run || !matches!(before, Some(Ok(InjectionRequest::Manage { .. })));
     let cluster = match cluster {
         Err(refusal) if may_be_missing && refusal == settings_missing(namespace, config_map) => {
-            return Ok(InjectionPlan { operations: Vec::new(), warnings: vec![refusal.to_string()] });
+            warnings.push(refusal.to_string());
+            return Ok(InjectionPlan { operations, warnings });
         }
         cluster => cluster?,
     };
@@ -80,7 +82,6 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     if let Some(old) = request.old_object.pointer("/spec/template") {
         variables::check_update(old, pod(request), &cluster)?;
     }
-    let mut warnings = Vec::new();
     // Only its pods are refused meanwhile; the StatefulSet itself is valid.
     if plan::check_signer_ca(&cluster, config).is_err() {
         warnings.push("pods are refused until the signer is installed: its CA is unknown".to_owned());
@@ -90,7 +91,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     warnings.extend(stateful_set::warnings(object, Some(namespace), &cluster, &|_| None)?);
     // The webhook itself makes a rolling update wait.
     warnings.retain(|warning| *warning != rolling_update_warning(object_name(object)));
-    Ok(InjectionPlan { operations: Vec::new(), warnings })
+    Ok(InjectionPlan { operations, warnings })
 }
 
 /// Turns the refusal of a StatefulSet in a dry run into a warning. The same commit may change the settings, and Flux
@@ -103,7 +104,8 @@ pub fn admit_dry_run(request: &AdmissionRequest, outcome: PlanResult) -> PlanRes
     match outcome {
         Err(refusal) if is_in_commit && !needs_no_settings(refusal.reason()) => {
             let warning = format!("with the stored settings, this would be refused now: {refusal}");
-            Ok(InjectionPlan { operations: Vec::new(), warnings: vec![warning] })
+            let operations = plan_claims(request, object_name(&request.object))?.operations;
+            Ok(InjectionPlan { operations, warnings: vec![warning] })
         }
         outcome => outcome,
     }

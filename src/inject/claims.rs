@@ -7,46 +7,67 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::inject::admission_review::AdmissionRequest;
+use crate::inject::plan::InjectionPlan;
+use crate::inject::pod_patch::PatchOperation;
 use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REPLACES_ANNOTATION, STORAGE_REQUEST, annotation, annotation_lists, list, object_name,
     quantity_bytes, requested_storage,
 };
 
-pub(crate) fn check_claims(request: &AdmissionRequest, cluster: &str) -> Result<(), InjectionRefusal> {
+/// The plan keeps each size that would shrink. A rollback cannot set a value, and Helm would apply only its other objects.
+pub(crate) fn plan_claims(request: &AdmissionRequest, cluster: &str) -> Result<InjectionPlan, InjectionRefusal> {
+    let AdmissionRequest { object, old_object, .. } = request;
+    let mut plan = InjectionPlan::default();
+    if old_object.is_null() || annotation_lists(object, ACCEPT_ANNOTATION, Reason::ClaimsChanged.name()) {
+        return Ok(plan);
+    }
+
+    let mut admitted = templates(object).to_vec();
+    for (index, (old, new)) in templates(old_object).iter().zip(&mut admitted).enumerate() {
+        let [before, size] = [old, &*new].map(requested_storage);
+        if differs_only_in_size(old, new) && quantity_bytes(size) < quantity_bytes(before) {
+            let path = format!("/spec/volumeClaimTemplates/{index}{STORAGE_REQUEST}");
+            plan.operations.push(PatchOperation { path, value: before.into() });
+            plan.warnings.push(format!(
+                "StatefulSet {} keeps its storage of {before}, because disks cannot shrink to {size}; set the size to {before}",
+                object_name(object)
+            ));
+            new.clone_from(old);
+        }
+    }
+
+    if claims(&admitted) == claims(templates(old_object)) {
+        Ok(plan)
+    } else {
+        Err(refusal(request, &admitted, cluster))
+    }
+}
+
+fn refusal(request: &AdmissionRequest, wanted: &[Value], cluster: &str) -> InjectionRefusal {
     let AdmissionRequest { object, old_object, namespace, .. } = request;
     let reason = Reason::ClaimsChanged;
-    let is_changed = !old_object.is_null() && claims(object) != claims(old_object);
-    if !is_changed || annotation_lists(object, ACCEPT_ANNOTATION, reason.name()) {
-        return Ok(());
-    }
     let name = object_name(object);
     let replacement = format!(
         "run `kubectl delete statefulset {name} -n {namespace} --cascade=orphan`, and apply this again. The pods keep \
          running, and existing claims keep their size and class"
     );
-    let mut pairs = templates(old_object).iter().zip(templates(object));
+    let mut pairs = templates(old_object).iter().zip(wanted);
     let Some((old, new)) = pairs.find(|(old, new)| differs_only_in_size(old, new)) else {
         let message = format!(
             "StatefulSet {name} cannot get other volumeClaimTemplates (in the chart: storageClassName, \
              extraVolumeClaimTemplates). To replace it, {replacement}"
         );
-        return Err(InjectionRefusal::new(reason, message));
+        return InjectionRefusal::new(reason, message);
     };
     let [before, size] = [old, new].map(requested_storage);
-    let advice = if quantity_bytes(size) > quantity_bytes(before) {
-        let claim =
-            if templates(old_object).len() > 1 { format!(" --claim {}", object_name(new)) } else { String::new() };
-        format!(
-            "Run `kubectl kraftlet enlarge {cluster} -n {namespace} --pool {name}{claim} --size {size}`, and apply this \
-             again"
-        )
-    } else {
-        format!("Disks cannot shrink, so set the size to {before}. If only new pods need {size}, {replacement}")
-    };
+    let claim = if wanted.len() > 1 { format!(" --claim {}", object_name(new)) } else { String::new() };
+    let advice = format!(
+        "Run `kubectl kraftlet enlarge {cluster} -n {namespace} --pool {name}{claim} --size {size}`, and apply this again"
+    );
     let message =
         format!("StatefulSet {name} has disks of {before}, which an update cannot change to {size}. {advice}");
-    Err(InjectionRefusal::new(reason, message))
+    InjectionRefusal::new(reason, message)
 }
 
 /// Whether `enlarge` creates a StatefulSet again. Its template was admitted before, and may be older than the settings if
@@ -69,6 +90,6 @@ fn templates(set: &Value) -> &[Value] {
 }
 
 /// Without labels and annotations, which a later mutating webhook may still add.
-fn claims(set: &Value) -> Vec<(&str, Option<&Value>)> {
-    templates(set).iter().map(|claim| (object_name(claim), claim.get("spec"))).collect()
+fn claims(templates: &[Value]) -> Vec<(&str, Option<&Value>)> {
+    templates.iter().map(|claim| (object_name(claim), claim.get("spec"))).collect()
 }

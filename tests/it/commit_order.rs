@@ -139,6 +139,7 @@ async fn other_claims_are_refused_with_400_also_in_a_dry_run() {
     assert!(status["message"].as_str().unwrap().contains(command), "{status}");
     let smaller = review(&webhook, request("UPDATE", "statefulsets", &larger, &example("StatefulSet"))).await;
     assert!(smaller.to_string().contains("set the size to 1Ti"), "{smaller}");
+    assert!(smaller["allowed"] == true && smaller["patch"].is_string(), "{smaller}");
     update["object"]["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "ClaimsChanged"});
     assert_eq!(refusal(&webhook, update).await, Value::Null);
 }

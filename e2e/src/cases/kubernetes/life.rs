@@ -105,6 +105,8 @@ fn enlarge(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     // A process in the background ends with its block.
     let section = read_page(&format!("{GUIDE}#Enlarge the disks"))?;
     reader.follow_text(&section.replacen("```sh\n", &format!("```sh\n{RESIZER}"), 1))?;
+    reader.run("helm rollback events 1\n", "keeps its storage of 20Gi")?;
+    reader.run("helm upgrade events manifests/kafka --reuse-values --set storage=20Gi\n", "")?;
     reader.run("kubectl rollout status statefulset events --timeout=5m\n", "")?;
     kafka.context.verify("the enlargement has replaced no pod", pods()? == before)?;
     kafka.expect_no_restarts(true)
