@@ -9,6 +9,7 @@ use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
 use crate::cluster::{Cluster, ClusterIdentity, Pool, SettingsUpdate, id_refusal};
 use crate::inject::refusal::InjectionRefusal;
+use crate::inject::running_revisions::{RunningRevisions, changed_staged_key};
 use crate::inject::stored_settings::parse_settings;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
@@ -20,6 +21,8 @@ use crate::workloads::StatefulSet;
 pub struct ChangeReview<'a> {
     before: &'a Cluster,
     now: Arc<Cluster>,
+    /// The old and the new one.
+    config_maps: [&'a Value; 2],
     is_of_chart: bool,
     /// Those of the new pools, in their order. Only the chart writes them.
     revisions: Vec<String>,
@@ -39,27 +42,40 @@ impl<'a> ChangeReview<'a> {
     /// `before` are the settings in `old_map`. Fails if those in `new_map` are invalid.
     pub fn new(
         before: &'a Cluster,
-        old_map: &Value,
-        new_map: &Value,
+        old_map: &'a Value,
+        new_map: &'a Value,
         namespace: &str,
     ) -> Result<Self, InjectionRefusal> {
         let now = parse_settings(new_map)?;
         let is_of_chart = annotation(new_map, REVISION_ANNOTATION).is_some();
-        let mut findings = SettingsUpdate { before, now: &now, namespace, is_of_chart }.findings();
-        for finding in findings.iter_mut().filter(|finding| is_acceptable(finding.reason)) {
-            let reason = finding.reason;
-            // The revert of an accepted commit also removes its annotation.
-            let was_accepted =
-                reason == Reason::ChangeNeedsStages && annotation_lists(old_map, ACCEPT_ANNOTATION, reason.name());
-            if was_accepted || annotation_lists(new_map, ACCEPT_ANNOTATION, reason.name()) {
-                *finding = overridden(finding, &format!("admitted by {ACCEPT_ANNOTATION}"));
-            }
-        }
+        let findings = SettingsUpdate { before, now: &now, namespace, is_of_chart }.findings();
         let revisions = annotation(new_map, REVISION_ANNOTATION).unwrap_or_default().split(',');
         let revisions = revisions.take(now.pools.len()).map(str::to_owned).collect();
         let has_other_revisions = annotation(old_map, REVISION_ANNOTATION) != annotation(new_map, REVISION_ANNOTATION);
         let is_stopped = annotation(new_map, STOPPED_ANNOTATION) == Some("true");
-        Ok(Self { before, now, is_of_chart, revisions, has_other_revisions, is_stopped, findings })
+        let config_maps = [old_map, new_map];
+        let findings = findings.into_iter().map(|finding| unless_accepted(finding, config_maps)).collect();
+        Ok(Self { before, now, config_maps, is_of_chart, revisions, has_other_revisions, is_stopped, findings })
+    }
+
+    /// A changed key that may need stages. With it, [`Self::check_running`] is due.
+    pub fn staged_key(&self) -> Option<&'static str> {
+        if self.is_of_chart && self.has_other_revisions { changed_staged_key(self.config_maps) } else { None }
+    }
+
+    /// Refuses the next stage before the pods have the last one, and admits the way back to what they all run.
+    pub fn check_running(&mut self, key: &str, running: &RunningRevisions) {
+        let [_, new_map] = self.config_maps;
+        if running.are_all_of(new_map) {
+            let needs_stages =
+                |finding: &&mut Finding| finding.is_refusal() && finding.reason == Reason::ChangeNeedsStages;
+            for finding in self.findings.iter_mut().filter(needs_stages) {
+                *finding = overridden(finding, "admitted because the running pods have these settings");
+            }
+        }
+
+        let skipped = running.skipped_stage(key, self.config_maps);
+        self.findings.extend(skipped.map(|finding| unless_accepted(finding, self.config_maps)));
     }
 
     /// The name of the cluster whose record [`Self::decide`] needs. Most changes need none.
@@ -144,6 +160,17 @@ impl<'a> ChangeReview<'a> {
         let message = format!("{message}. {lead} set the annotation {ACCEPT_ANNOTATION}: {reasons} {place}");
         Err(InjectionRefusal::new(first.reason, message))
     }
+}
+
+fn unless_accepted(finding: Finding, [old_map, new_map]: [&Value; 2]) -> Finding {
+    let reason = finding.reason;
+    // The revert of an accepted commit also removes its annotation.
+    let was_accepted =
+        reason == Reason::ChangeNeedsStages && annotation_lists(old_map, ACCEPT_ANNOTATION, reason.name());
+    if is_acceptable(reason) && (was_accepted || annotation_lists(new_map, ACCEPT_ANNOTATION, reason.name())) {
+        return overridden(&finding, &format!("admitted by {ACCEPT_ANNOTATION}"));
+    }
+    finding
 }
 
 fn pool_sizes(cluster: &Cluster) -> BTreeSet<(&String, usize)> {

@@ -5,17 +5,19 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use kube::core::params::ListParams;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, IDENTITY_KEY};
-use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, InjectionRefusal, PlanResult};
+use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, InjectionRefusal, PlanResult, RunningRevisions};
 use crate::kubernetes::{
-    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, annotation, annotation_lists,
+    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, TENANT_PAGE_SIZE, annotation,
+    annotation_lists,
 };
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
 use crate::webhook::state_keeper::COPY_INTERVAL;
-use crate::workloads::StatefulSet;
+use crate::workloads::{Pod, StatefulSet};
 use crate::{inject, state};
 
 pub(crate) struct SettingsChange<'a, F> {
@@ -66,6 +68,10 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             let sets = self.read_stateful_sets(review.needed_stateful_sets()).await?;
             review.check_stopped(&sets);
             review.admit_revert(&sets);
+            if let Some(key) = review.staged_key() {
+                review.check_running(key, &self.running_revisions(&cluster).await?);
+            }
+
             let mut recorded = None;
             if let Some(name) = review.needed_identity() {
                 (self.count_read)()?;
@@ -94,6 +100,30 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             return Ok(());
         }
         first_lost(&records_of(&self.read(STATE_CONFIG_MAP).await?)).map_or(Ok(()), |record| Err(loss_refusal(record)))
+    }
+
+    /// The pods of a removed pool do not restart again, so they do not count.
+    async fn running_revisions(&self, cluster: &Cluster) -> Result<RunningRevisions, InjectionRefusal> {
+        (self.count_read)()?;
+        let mut running = RunningRevisions::default();
+        let mut add = |pod: Pod| {
+            if pod.metadata.controlling_owner().is_some_and(|owner| cluster.pool(&owner.name).is_some()) {
+                running.add(&pod);
+            }
+        };
+
+        let selection =
+            ListParams::default().labels(&format!("{CLUSTER_ANNOTATION}={}", cluster.name)).limit(TENANT_PAGE_SIZE);
+        let listed = async {
+            self.api.for_each(&ApiResource::PODS.in_namespace(&self.request.namespace)?, selection, &mut add).await
+        };
+        listed.await.map_err(|error| {
+            InjectionRefusal::new(
+                Reason::SettingsUnreadable,
+                format!("the pods cannot be listed: {}", error_chain(&error)),
+            )
+        })?;
+        Ok(running)
     }
 
     /// Those that exist.

@@ -207,3 +207,45 @@ async fn stopped_cluster_keeps_its_nodes_and_its_name() {
     let renamed = settings_with("name: events", "name: orders");
     assert_eq!(refusal(&webhook, request("CREATE", "configmaps", &Value::Null, &renamed)).await, "ClusterIdChanged");
 }
+
+#[tokio::test]
+async fn stages_are_judged_against_the_pods() {
+    let key = "kraftlet.dev/settings-revision";
+    let stages = [("events-node", "events-node"), ("events-node", "new"), ("new", "events-node"), ("new", "new")];
+    let stage = |number: usize| {
+        let (name, super_user) = stages[number];
+        let mut map = example("ConfigMap");
+        let mut settings: Value = serde_saphyr::from_str(map["data"]["cluster.yaml"].as_str().unwrap()).unwrap();
+        settings["certificates"] = json!({"node": {"source": {"signer": {}}, "commonName": name}});
+        settings["superUsers"] = json!([format!("User:CN={super_user}")]);
+        map["data"]["cluster.yaml"] = json!(settings.to_string());
+        map["metadata"]["annotations"] = json!({key: number.to_string()});
+        map
+    };
+
+    let refused = Some("ChangeNeedsStages");
+    for (running, from, to, want) in [
+        ([0, 0], 0, 1, None),
+        ([0, 1], 1, 2, refused),
+        ([0, 1], 1, 0, None),
+        ([1, 1], 1, 2, None),
+        ([0, 0], 3, 0, None),
+        ([3, 3], 3, 0, refused),
+    ] {
+        let (objects, webhook) = cluster();
+        for (ordinal, revision) in running.iter().enumerate() {
+            let name = format!("events-{ordinal}");
+            let metadata = json!({
+                "name": name, "labels": {"kraftlet.dev/cluster": "events"}, "annotations": {key: revision.to_string()},
+                "ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "events", "controller": true}],
+            });
+            let status =
+                json!({"phase": "Running", "containerStatuses": [{"name": "kafka", "state": {"running": {}}}]});
+            objects
+                .put(&format!("/api/v1/namespaces/prod/pods/{name}"), json!({"metadata": metadata, "status": status}));
+        }
+
+        let found = refusal(&webhook, request("UPDATE", "configmaps", &stage(from), &stage(to))).await;
+        assert_eq!(found, json!(want), "from {from} to {to} with pods of {running:?}");
+    }
+}

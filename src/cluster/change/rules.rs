@@ -3,6 +3,8 @@
 //! The webhook runs the checks of this table. `tests/it/reference.rs` writes the reference and the chart's list of
 //! settings without a restart from it, and fails for a setting that it lacks.
 
+use serde_json::Value;
+
 use crate::base::{Finding, named_enum};
 use crate::cluster::change::update::SettingsUpdate;
 use crate::cluster::change::{connections, credentials, disks, members, notices};
@@ -251,4 +253,24 @@ impl SettingsUpdate<'_> {
     pub fn findings(self) -> Vec<Finding> {
         CHANGE_RULES.iter().rev().filter_map(|rule| rule.check).flat_map(|check| check(self)).collect()
     }
+}
+
+/// The first key that differs between two files of settings, among those that may need stages.
+pub(crate) fn changed_staged_key(before: &Value, now: &Value) -> Option<&'static str> {
+    let mut keys = CHANGE_RULES.iter().filter(|rule| rule.kind == ChangeKind::Stages).flat_map(|rule| rule.keys);
+    keys.find(|key| values_at(before, key) != values_at(now, key)).copied()
+}
+
+/// `key` is one of [`ChangeRule::keys`].
+fn values_at<'a>(settings: &'a Value, key: &str) -> Vec<&'a Value> {
+    let mut values = vec![settings];
+    for part in key.replace("[]", ".[]").split('.') {
+        let parents = values.into_iter();
+        values = match part {
+            "[]" => parents.filter_map(Value::as_array).flatten().collect(),
+            "<name>" => parents.filter_map(Value::as_object).flat_map(|entries| entries.values()).collect(),
+            name => parents.filter_map(|parent| parent.get(name)).collect(),
+        };
+    }
+    values
 }
