@@ -31,6 +31,7 @@ pub use checks::installation::{
     installation_missing, signer_missing,
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
+pub use checks::leftovers::{claim_not_grown, remaining_override};
 pub use checks::log_recovery::check_recovery;
 pub use checks::machines::check_machine;
 pub use checks::pods::{check_pods, different_reports};

@@ -138,6 +138,24 @@ fn only_a_failed_probe_is_a_stuck_loop() {
 }
 
 #[test]
+fn doctor_lists_an_override_and_a_claim_that_did_not_grow() {
+    let proxied = installed();
+    let are_listed = || {
+        let printed = run_plugin(&proxied, PROXY_SCRIPT, "doctor").1;
+        ["kraftlet.dev/accept-`", "it requests 20Gi, and has only 10Gi"].map(|text| printed.contains(text))
+    };
+    assert_eq!(are_listed(), [false, false]);
+
+    proxied
+        .objects
+        .edit(STATEFUL_SET, |set| set["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("NodeNotDrained"));
+    proxied.objects.edit(&format!("{CLAIMS}/data-events-1"), |claim| {
+        claim["spec"]["resources"]["requests"]["storage"] = json!("20Gi")
+    });
+    assert_eq!(are_listed(), [true, true]);
+}
+
+#[test]
 fn one_stopped_pool_is_a_fault() {
     let proxied = installed();
     let mut pool = stateful_set("events-broker", "10Gi");

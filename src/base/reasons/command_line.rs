@@ -98,7 +98,8 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Repair what the message names, and run the command again.
     CommandTimedOut,
 
-    /// `kubectl kraftlet enlarge` cannot give the disks that size, or does not know which disks are meant.
+    /// `kubectl kraftlet enlarge` cannot give the disks that size, or does not know which disks are meant. In `doctor`: a
+    /// claim has less than it requests.
     ///
     /// Do what the message names. If the storage cannot grow, [add a pool](../scaling.md) with larger disks, and remove
     /// the old one.

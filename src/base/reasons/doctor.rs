@@ -62,6 +62,11 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// `kubectl kraftlet restart --only-pending`
     EngineNotConfigured,
 
+    /// A StatefulSet has the annotation `kraftlet.dev/accept`, so the webhook also admits each later change of that kind.
+    ///
+    /// Remove the annotation when the change that needed it is done.
+    GuardOverridden,
+
     /// At least one check found a problem.
     ///
     /// Read the findings or conditions above this line.

@@ -18,6 +18,7 @@ pub(super) mod formation;
 pub(super) mod containers;
 pub(super) mod events;
 pub(super) mod pods;
+pub(super) mod leftovers;
 pub(super) mod stateful_sets;
 pub(super) mod machines;
 pub(super) mod settings;

@@ -72,6 +72,7 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
     report.add_checks(of_dependencies.check_count, of_dependencies.all);
     report.unchecked.extend(of_dependencies.unchecked);
     next_stop::check_next_stop(session, &mut report).await;
+    stateful_sets::check_leftovers(session, &mut report).await;
     doctor::withdraw_harmful_restarts(&mut report.all);
     report
 }

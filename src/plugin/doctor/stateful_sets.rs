@@ -3,11 +3,12 @@
 //! This file does I/O.
 
 use kube::core::params::ListParams;
+use serde_json::Value;
 
 use crate::base::error_chain;
 use crate::diagnosis::DoctorReport;
 use crate::doctor;
-use crate::kubernetes::{ApiResource, ApiResult};
+use crate::kubernetes::{ApiResource, ApiResult, object_name};
 use crate::plugin::doctor::events::list_events;
 use crate::session::{ClusterSession, PodOwner};
 use crate::workloads::ClusterPod;
@@ -31,6 +32,16 @@ pub(super) async fn check_stateful_sets<'a>(session: &'a ClusterSession, report:
     report.add_check(doctor::outdated_template(&awaiting_restart));
     let is_outdated = |pod: &&ClusterPod| owners.iter().any(|owner| owner.has_newer_template(pod));
     session.pods.iter().filter(is_outdated).map(ClusterPod::name).collect()
+}
+
+/// The permission to list claims is optional.
+pub(super) async fn check_leftovers(session: &ClusterSession, report: &mut DoctorReport) {
+    let listed = async { session.api.list(&ApiResource::CLAIMS.in_namespace(session.api.namespace())?, "").await };
+    let mut claims: Vec<Value> = listed.await.unwrap_or_default();
+    claims.retain(|claim| session.sets.iter().any(|set| set.pod_of_claim(object_name(claim)).is_some()));
+
+    report.all.extend(session.sets.iter().filter_map(|set| doctor::remaining_override(set, &session.flags)));
+    report.all.extend(claims.iter().filter_map(doctor::claim_not_grown));
 }
 
 /// A pod that was created without kraftlet lacks the label of the cluster, so it only seems to be missing.
