@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::base::HasReason;
 use crate::kubernetes::ApiResult;
 use crate::program::LoggedReasons;
-use crate::signer::ca_store::CaStore;
+use crate::signer::ca_store::store::CaStore;
 use crate::signer::lease_client::Leadership;
 use crate::signer::objects::SecretKeys;
 use crate::signer::{CA_CHECK_INTERVAL, RETRY_INTERVAL};

@@ -46,7 +46,7 @@ mod client_signing;
 
 pub use ca_revision::CaRevision;
 pub use ca_status::{LIMITED_CA, ca_deadline, leaves_end_within_days};
-pub use ca_store::CaStore;
+pub use ca_store::store::CaStore;
 pub use ca_tenant::CaRequester;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
 pub(crate) use former_ca::selector as former_ca_selector;

@@ -19,7 +19,7 @@ use crate::kubernetes::{ApiError, ApiResource, SETTINGS_KEY};
 use crate::pki::{Certificate, Fingerprint, KeyOnlyRequest, LeafRequest, MAX_BACKDATED_BY, random_serial};
 use crate::program::{InvolvedObject, NewEvent, whole_time};
 use crate::signer::ca_revision::CaRevision;
-use crate::signer::ca_store::CaStore;
+use crate::signer::ca_store::store::CaStore;
 use crate::signer::ca_tenant::CaRequester;
 use crate::signer::configured_certificate::{CertificateRequestOrigin, ConfiguredCertificate};
 use crate::signer::lease_client::Leadership;
