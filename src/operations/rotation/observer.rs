@@ -88,7 +88,7 @@ impl<'a> RotationObserver<'a> {
             signing: cas.signing.fingerprint(),
             next: cas.next.as_ref().map(Certificate::fingerprint),
             old: fingerprints(&cas.old),
-            all: fingerprints(&cas.all),
+            for_clients: fingerprints(cas.all.iter().chain(&issuer.roots)),
             is_published: !cas.has_pending_step && fingerprints(&published) == fingerprints(&cas.all),
             stores,
             unknown_nodes,

@@ -3,8 +3,10 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::Cluster;
@@ -21,6 +23,9 @@ pub(crate) struct CaSecrets<'a> {
     namespace: String,
 }
 
+/// A signer that runs imports within these, which is not worth a line.
+const IMPORT_PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
+
 impl<'a> CaSecrets<'a> {
     pub(crate) async fn new(session: &'a ClusterSession) -> Result<Self, CommandError> {
         let (namespace, owner) = session::ca_place(session).await?;
@@ -29,6 +34,16 @@ impl<'a> CaSecrets<'a> {
 
     /// The Secret with the stages, as soon as the signer has imported what a user's Secret has.
     pub(crate) async fn read(&self) -> Result<(CaSecret, IssuingCa), StepError> {
+        for pause in IMPORT_PAUSES_MS {
+            match self.read_once().await {
+                Err(StepError::NotYet(_)) => sleep(Duration::from_millis(pause)).await,
+                result => return result,
+            }
+        }
+        self.read_once().await
+    }
+
+    async fn read_once(&self) -> Result<(CaSecret, IssuingCa), StepError> {
         let secret = self.signers_secret().await?;
         let issuer = state::parse_ca_secret(&secret).map_err(failed)?;
 

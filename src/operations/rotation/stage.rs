@@ -20,8 +20,8 @@ pub(crate) struct RotationObservation {
     pub next: Option<Fingerprint>,
     /// The earlier CAs in the Secret.
     pub old: AnchorFingerprints,
-    /// All trust anchors in the Secret.
-    pub all: AnchorFingerprints,
+    /// All trust anchors in the Secret, and the roots above them.
+    pub for_clients: AnchorFingerprints,
     /// Whether the signer has carried out all orders, and has published the CAs of the Secret.
     pub is_published: bool,
     /// One for each certificate of a node that is from this CA.
@@ -176,7 +176,7 @@ impl StagePlanner<'_> {
         if !self.observed.old.is_empty() {
             return self.order_if_free(CaRotationOrder::RemoveOld);
         }
-        let all = &self.observed.all;
+        let all = &self.observed.for_clients;
         self.check_applications("it still trusts the old CA", |status| {
             status.anchors.iter().all(|one| all.contains(one))
         });
@@ -366,7 +366,7 @@ mod tests {
             signing: ca(signing),
             next: None,
             old: cas(&[]),
-            all: cas(&[signing]),
+            for_clients: cas(&[signing]),
             is_published: true,
             stores: vec![store],
             unknown_nodes: Vec::new(),
