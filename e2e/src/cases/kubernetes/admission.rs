@@ -21,8 +21,8 @@ pub(super) fn webhook(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, "pod-security.kubernetes.io/warn=restricted"])?;
     for example in fs::read_dir(repository().join("manifests/examples"))? {
         let example = example?;
-        // The examples for Argo CD and Flux are objects of these tools.
-        if !["argo-cd", "flux"].iter().any(|tool| example.file_name() == *tool) {
+        // The examples for Argo CD, Flux and a company's CA have only objects of other tools.
+        if !["argo-cd", "company-ca", "flux"].iter().any(|tool| example.file_name() == *tool) {
             expect_example_admitted(kafka, &example.file_name().to_string_lossy())?;
         }
     }
