@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use crate::bench;
 use crate::bench::{BenchmarkFigure, percentile};
 use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
+use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{ChildProcess, append_to};
@@ -50,8 +51,7 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
     let mut restart = CommandCost::default();
     let restarts = kafka.context.testbed.size(1, ROUNDS);
     for round in 0..ROUNDS {
-        // A new JVM loads the classes for a reload at the first one.
-        kafka.renew_all()?;
+        prepare_round(kafka)?;
         renewal.measure(kafka, &["renew", "--all"])?;
         rotation.measure(kafka, &ROTATE_CA)?;
         if round < restarts {
@@ -61,6 +61,7 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
 
     let mut own_rotation = CommandCost::default();
     for _ in 0..ROUNDS {
+        prepare_round(kafka)?;
         store_new_ca(kafka)?;
         own_rotation.measure(kafka, &ROTATE_TO_OWN_CA)?;
     }
@@ -87,6 +88,14 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
         BenchmarkFigure::at_most("changes of leaders without restarts", changes as f64, 0.0, 0.0),
     ];
     bench::report(kafka.context, &figures)
+}
+
+/// Rounds in a row would exceed the signer's rate limit for a pod, which its restart resets. The renewal makes a new JVM
+/// load the classes for a reload.
+fn prepare_round(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.cluster.kubectl(&["delete", "pods", "-n", SYSTEM_NAMESPACE, "-l", "kraftlet.dev/component=signer"])?;
+    kafka.cluster.kubectl(&["rollout", "status", "-n", SYSTEM_NAMESPACE, "deployment/kraftlet-signer"])?;
+    kafka.context.eventually("the new signer issues", || kafka.expect_plugin_succeeds(&["renew", "--all"])).map(drop)
 }
 
 impl CommandCost {
