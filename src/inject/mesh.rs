@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::kubernetes::{annotation, annotation_lists, has_named, list, text};
+use crate::kubernetes::{annotation, annotation_lists, has_named, list, position_of_named, text};
 use crate::workloads::{ISTIO_PROXY, LINKERD_PROXY};
 
 struct ServiceMesh {
@@ -55,8 +55,8 @@ pub(crate) fn is_rewritten_probe(probe: &Value) -> bool {
 /// Moves the container `init` before a redirection whose proxy starts later. Returns whether the order has changed.
 pub(crate) fn start_init_before_redirection(init_containers: &mut Vec<Value>, init: &str) -> bool {
     let late_proxies = MESHES.iter().filter(|mesh| !starts_before(init_containers, mesh.proxy, init));
-    let redirection = late_proxies.filter_map(|mesh| position(init_containers, mesh.redirection)).min();
-    match redirection.zip(position(init_containers, init)) {
+    let redirection = late_proxies.filter_map(|mesh| position_of_named(init_containers, mesh.redirection)).min();
+    match redirection.zip(position_of_named(init_containers, init)) {
         Some((redirection, init)) if redirection < init => {
             let moved = init_containers.remove(init);
             init_containers.insert(redirection, moved);
@@ -95,8 +95,4 @@ pub(crate) fn agent_port_warning(pod: &Value, port: u16) -> Option<String> {
 fn starts_before(init_containers: &[Value], first: &str, second: &str) -> bool {
     let names = init_containers.iter().filter_map(|container| text(container, "name"));
     names.take_while(|name| *name != second).any(|name| name == first)
-}
-
-fn position(containers: &[Value], name: &str) -> Option<usize> {
-    containers.iter().position(|container| text(container, "name") == Some(name))
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::cluster;
 use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_patch::PatchOperation;
-use crate::kubernetes::{has_named, text};
+use crate::kubernetes::{has_named, position_of_named, text};
 
 /// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
 /// That variable would also apply to Kafka's tools in the container, and mix their log with their output.
@@ -64,8 +64,8 @@ pub(crate) fn restore_exporter(kafka: &KafkaContainer<'_>, run_folder: &str) -> 
 
 /// The kubelet replaces only references to earlier variables, and the JVM does not start with the reference itself.
 pub(crate) fn define_limit_before_use(variables: &mut Vec<Value>) {
-    let limit = variables.iter().position(|variable| text(variable, "name") == Some(MEMORY_LIMIT));
-    let arguments = variables.iter().position(|variable| text(variable, "name") == Some(EXTRA_ARGS));
+    let limit = position_of_named(variables, MEMORY_LIMIT);
+    let arguments = position_of_named(variables, EXTRA_ARGS);
     if let Some((limit, arguments)) = limit.zip(arguments)
         && arguments < limit
     {

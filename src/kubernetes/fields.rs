@@ -30,5 +30,9 @@ pub fn list<'a>(object: Option<&'a Value>, key: &str) -> &'a [Value] {
 }
 
 pub fn has_named(items: &[Value], name: &str) -> bool {
-    items.iter().any(|item| text(item, "name") == Some(name))
+    position_of_named(items, name).is_some()
+}
+
+pub fn position_of_named(items: &[Value], name: &str) -> Option<usize> {
+    items.iter().position(|item| text(item, "name") == Some(name))
 }

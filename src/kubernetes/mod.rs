@@ -39,7 +39,7 @@ pub use client_pod::{
 pub use container_exit::{ContainerExit, ExitSequel};
 pub use error::{ApiError, ApiResult};
 pub use fair_share::namespace_to_reduce;
-pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, text};
+pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, position_of_named, text};
 pub(crate) use kubectl_forwards::KubectlForwards;
 pub(crate) use kubectl_process::KubectlProcess;
 pub use machine::{MachineObject, MachinePower, OUT_OF_SERVICE_TAINT};
@@ -48,6 +48,6 @@ pub use pod::downward_api::{read_downward_api, read_environment};
 pub use pod::metadata::{PodMetadata, parse_pod_metadata};
 pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
 pub(crate) use quantity::quantity_value;
-pub use quantity::{STORAGE_REQUEST, positive_number, quantity_bytes, requested_storage};
+pub use quantity::{STORAGE_REQUEST, claim_capacity, positive_number, quantity_bytes, requested_storage};
 pub use resource::{ApiResource, ResourcePath};
 pub use response::{MAX_CONCURRENT_REQUESTS, MAX_OBJECT_BYTES, WatchStream, with_timeout};

@@ -10,6 +10,11 @@ pub fn requested_storage(claim: &Value) -> &str {
     claim.pointer(STORAGE_REQUEST).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Empty if the claim has no volume.
+pub fn claim_capacity(claim: &Value) -> &str {
+    claim.pointer("/status/capacity/storage").and_then(Value::as_str).unwrap_or_default()
+}
+
 /// In whole bytes, so that `1.2Ti` equals the thousandths in which Kubernetes stores it.
 pub fn quantity_bytes(quantity: &str) -> Option<f64> {
     quantity_value(quantity).map(f64::round)

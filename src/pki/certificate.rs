@@ -244,6 +244,11 @@ impl Fingerprint {
     pub fn short(&self) -> String {
         self.to_string().chars().take(8).collect()
     }
+
+    /// The first 16 hex digits. Names of Secrets and stored records have them, so their number cannot change.
+    pub(crate) fn stored_prefix(&self) -> String {
+        self.to_string().chars().take(16).collect()
+    }
 }
 
 /// Parses the 64 hex digits that `Display` prints. Upper case and colons, as OpenSSL prints them, are errors.

@@ -27,8 +27,10 @@ impl CaRevision {
         let mut anchors = Vec::from_iter(issuer.anchors.iter().map(|anchor| anchor.fingerprint().to_string()));
         anchors.sort();
 
-        let tenant = issuer.tenant.split_once(' ').filter(|_| issuer.origin() == CaOrigin::OfOneCluster);
-        let cluster = tenant.map(|(cluster_id, _)| digest(cluster_id)).unwrap_or_default();
+        let cluster = match issuer.tenant.split_once(' ') {
+            Some((cluster_id, _)) if issuer.origin() == CaOrigin::OfOneCluster => digest(cluster_id),
+            Some(_) | None => String::new(),
+        };
         Self { number: issuer.revision, anchors: digest(&anchors.concat()), cluster }
     }
 
@@ -77,5 +79,5 @@ impl fmt::Display for CaRevision {
 }
 
 fn digest(text: &str) -> String {
-    format!("{:.16}", Fingerprint::of(text.as_bytes()).to_string())
+    Fingerprint::of(text.as_bytes()).stored_prefix()
 }

@@ -53,8 +53,8 @@ impl FormerCa {
     pub(crate) fn copy_of(owner: &CaOwner, secret: &CaSecret, now: SystemTime) -> Self {
         let mut parts = vec![secret.metadata.name.as_bytes()];
         parts.extend(["tls.key", "next.key", "old.key"].iter().filter_map(|key| Some(secret.data.get(*key)?.expose())));
-        let digest = Fingerprint::of(&Zeroizing::new(parts.concat())).to_string();
-        let empty = CaSecret::empty(&secret.metadata.namespace, &format!("{NAME_PREFIX}{digest:.16}"));
+        let digest = Fingerprint::of(&Zeroizing::new(parts.concat())).stored_prefix();
+        let empty = CaSecret::empty(&secret.metadata.namespace, &format!("{NAME_PREFIX}{digest}"));
         let mut copy = state::in_current_format(with_ca_of(empty, secret));
         copy.metadata.labels.extend(labels(owner).map(|(name, value)| (name.to_owned(), value.to_owned())));
         copy.metadata.annotations.insert(CA_ANNOTATION.to_owned(), owner.to_string());

@@ -99,7 +99,11 @@ impl TrustPublisher {
 
     /// A restored ConfigMap may be older than the ClusterTrustBundle.
     pub(crate) async fn bundle_revision(&self, owner: &CaOwner) -> Result<Option<CaRevision>, SignerRefusal> {
-        let Some(name) = self.bundle_name(owner).filter(|_| !self.lacks_bundles()) else { return Ok(None) };
+        if self.lacks_bundles() {
+            return Ok(None);
+        }
+
+        let Some(name) = self.bundle_name(owner) else { return Ok(None) };
         let published = self.observe_trust_bundle(&name).await.map_err(SignerRefusal::api_error(BUNDLE))?;
         Ok(published.and_then(|published| published.revision))
     }

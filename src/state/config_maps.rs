@@ -68,7 +68,7 @@ impl<'a> RecordPlace<'a> {
     /// `change` gets the stored text, and returns the new one if it differs. Returns whether something was written.
     pub async fn change(
         &self,
-        change: impl Fn(Option<&str>) -> Result<Option<String>, ReportedError>,
+        mut change: impl FnMut(Option<&str>) -> Result<Option<String>, ReportedError>,
     ) -> Result<bool, ReportedError> {
         let mut attempts = 1;
         loop {

@@ -100,15 +100,15 @@ impl ClusterRecording {
 
     async fn record(&mut self, api: &ApiClient, name: &str) -> Result<(), ReportedError> {
         let Some((agent, report)) = self.find_report(api, name).await? else { return Ok(()) };
-        let digest = Mutex::new(None);
+        let mut digest = None;
         let change = |stored: Option<&str>| {
             let next = self.next_record(&report, stored);
-            *lock(&digest) = digest_of(next.as_deref().or(stored));
+            digest = digest_of(next.as_deref().or(stored));
             Ok(next)
         };
         RecordPlace::of_log_ends(api, name).change(change).await?;
 
-        self.known_digest = *lock(&digest);
+        self.known_digest = digest;
         self.source = Some((agent, report.cluster_id));
         Ok(())
     }

@@ -4,13 +4,19 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
-use crate::kubernetes::{ACCEPT_ANNOTATION, list, object_name, quantity_bytes, requested_storage, text};
+use crate::kubernetes::{
+    ACCEPT_ANNOTATION, claim_capacity, list, object_name, quantity_bytes, requested_storage, text,
+};
 use crate::workloads::StatefulSet;
 
 /// `flags` are those of kubectl, each with a leading space.
 pub fn remaining_override(set: &StatefulSet, flags: &str) -> Option<DoctorFinding> {
     let name = &set.metadata.name;
-    let accepted = Some(&set.metadata.annotations.accept).filter(|accepted| !accepted.is_empty())?;
+    let accepted = &set.metadata.annotations.accept;
+    if accepted.is_empty() {
+        return None;
+    }
+
     let cause = format!(
         "the webhook does not check {accepted} for it; to end that: `kubectl annotate statefulset {name}{flags} {ACCEPT_ANNOTATION}-`"
     );
@@ -19,9 +25,9 @@ pub fn remaining_override(set: &StatefulSet, flags: &str) -> Option<DoctorFindin
 }
 
 pub fn claim_not_grown(claim: &Value) -> Option<DoctorFinding> {
-    let capacity = claim.pointer("/status/capacity/storage")?.as_str()?;
+    let capacity = claim_capacity(claim);
     let requested = requested_storage(claim);
-    if quantity_bytes(capacity) >= quantity_bytes(requested) {
+    if capacity.is_empty() || quantity_bytes(capacity) >= quantity_bytes(requested) {
         return None;
     }
 

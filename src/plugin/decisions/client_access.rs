@@ -107,7 +107,7 @@ impl CertManagerClient<'_> {
 const CHANGED_CA: &str = "When the nodes change to a CA with a new key, the client fails until it has new files: \
     docs/certificates.md#clients-with-files-of-their-own";
 
-/// The lifetime of a Certificate, and a warning if its CA may not last that long. cert-manager lets a leaf outlive its CA.
+/// The lifetime of a Certificate, and a note on the end of its CA. cert-manager lets a leaf outlive its CA.
 pub(crate) fn lifetime_below_ca(wanted: Duration, ca_end: Option<SystemTime>, now: SystemTime) -> (Duration, String) {
     let Some(end) = ca_end else { return (wanted, format!("\nNo node reports when the CA expires. {CHANGED_CA}")) };
     let remaining = end.duration_since(now).unwrap_or_default();

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde_json::Value;
 
 use crate::base::reporting::BoundedText;
-use crate::kubernetes::{STORAGE_REQUEST, list, object_name, quantity_bytes, requested_storage, text};
+use crate::kubernetes::{STORAGE_REQUEST, claim_capacity, list, object_name, quantity_bytes, requested_storage, text};
 
 #[derive(Debug, Clone)]
 pub(crate) struct DiskSize {
@@ -42,9 +42,9 @@ impl DiskSize {
         let conditions = list(claim.get("status"), "conditions");
         let condition = |kind| conditions.iter().find(|condition| text(condition, "type") == Some(kind));
         let error = condition("ControllerResizeError").or(condition("NodeResizeError"));
-        if capacity(claim).is_empty() {
+        if claim_capacity(claim).is_empty() {
             ClaimGrowth::Unbound
-        } else if quantity_bytes(capacity(claim)) >= Some(self.bytes) {
+        } else if quantity_bytes(claim_capacity(claim)) >= Some(self.bytes) {
             ClaimGrowth::Complete
         } else if !self.equals(requested_storage(claim)) {
             ClaimGrowth::NotRequested
@@ -67,11 +67,6 @@ impl DiskSize {
             _ => false,
         }
     }
-}
-
-/// Empty if the claim has no volume.
-pub(crate) fn capacity(claim: &Value) -> &str {
-    claim.pointer("/status/capacity/storage").and_then(Value::as_str).unwrap_or_default()
 }
 
 impl FromStr for DiskSize {

@@ -8,8 +8,10 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::base::Reason;
-use crate::kubernetes::{ApiError, ApiResource, ApiResult, ResourcePath, list, object_name, requested_storage};
-use crate::plugin::life::disk_sizes::{ClaimGrowth, DiskSize, capacity};
+use crate::kubernetes::{
+    ApiError, ApiResource, ApiResult, ResourcePath, claim_capacity, list, object_name, requested_storage,
+};
+use crate::plugin::life::disk_sizes::{ClaimGrowth, DiskSize};
 use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::plugin::life::recreation::Recreation;
 use crate::program::{CommandError, CommandOutput, Exit};
@@ -123,10 +125,13 @@ impl Enlargement<'_> {
             let before = requested_storage(&pool.template);
             let claims = self.claims_of(pool).await.map_err(|error| self.cluster.failure(&error))?;
             if size.is_below(before)
-                && let Some((_, claim)) = claims.iter().find(|(_, claim)| size.is_below(capacity(claim)))
+                && let Some((_, claim)) = claims.iter().find(|(_, claim)| size.is_below(claim_capacity(claim)))
             {
                 let name = object_name(claim);
-                return Err(misuse(&format!("claim {name} has {}, and cannot shrink to {size}", capacity(claim))));
+                return Err(misuse(&format!(
+                    "claim {name} has {}, and cannot shrink to {size}",
+                    claim_capacity(claim)
+                )));
             }
             if !size.equals(before) {
                 former.insert(before);
@@ -193,7 +198,7 @@ impl Enlargement<'_> {
         let mut lines = Vec::new();
         for (pod, claim) in self.claims().await? {
             let name = object_name(&claim);
-            let state = format!("claim {name} has {}", capacity(&claim));
+            let state = format!("claim {name} has {}", claim_capacity(&claim));
             lines.push(match self.size.growth_of(&claim) {
                 ClaimGrowth::Complete => state,
                 ClaimGrowth::Unbound => {

@@ -52,7 +52,8 @@ pub(crate) fn stop(global: &ClusterArgs, args: &KubectlStopArgs) -> Result<Comma
         let running = Vec::from_iter(sets.iter().filter(|set| set.spec.replicas > 0));
         for set in &running {
             // The webhook refuses each change of a pool that is being removed. No other pool may have stopped by then.
-            pool_of(cluster, set).await?;
+            let settings = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await?;
+            pool_of(set, settings)?;
             check_disks_are_kept(cluster, set)?;
             let nodes = pluralize(set.spec.replicas as usize, "node");
             cluster.progress.print(&format!("StatefulSet {} has {nodes} to stop", set.metadata.name));
@@ -77,8 +78,9 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
     args.cluster.run(global, "start", async |cluster| {
         let mut wanted = 0;
         for set in cluster.stateful_sets().await? {
-            if let Some(settings) = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await? {
-                check_not_stopped_by_chart(&settings)?;
+            let settings = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await?;
+            if let Some(settings) = &settings {
+                check_not_stopped_by_chart(settings)?;
                 let is_removed = settings.cluster.pools.iter().all(|pool| pool.stateful_set != set.metadata.name);
                 if is_removed && set.node_count() == 0 {
                     continue;
@@ -87,7 +89,7 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
 
             let replicas = match set.node_count() {
                 // It was scaled down by hand.
-                0 => pool_of(cluster, &set).await?.ordinals().len(),
+                0 => pool_of(&set, settings)?.ordinals().len(),
                 count => count as usize,
             };
             if set.spec.replicas == 0 {
@@ -129,10 +131,10 @@ fn check_disks_are_kept(cluster: &NamedCluster, set: &StatefulSet) -> Result<(),
     Err(CommandError::new(Exit::ActionRequired, Reason::ReplicasBelowSettings, message))
 }
 
-async fn pool_of(cluster: &NamedCluster, set: &StatefulSet) -> Result<Pool, CommandError> {
+fn pool_of(set: &StatefulSet, settings: Option<StoredSettings>) -> Result<Pool, CommandError> {
     let name = &set.metadata.name;
     let config_map = set.config_map().unwrap_or_default();
-    let pools = StoredSettings::read(&cluster.api, config_map).await?.map(|settings| settings.cluster.pools);
+    let pools = settings.map(|settings| settings.cluster.pools);
     pools.into_iter().flatten().find(|pool| pool.stateful_set == *name).ok_or_else(|| {
         let message = format!(
             "ConfigMap {config_map} has no valid settings with the pool {name}; restore them, or complete the removal of \

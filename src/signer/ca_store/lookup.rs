@@ -16,7 +16,7 @@ use crate::signer::{ca_input, ca_recovery};
 use crate::state;
 use crate::state::{CaOwner, CaSecret};
 
-/// A namespace has few clusters. Users who can write its settings create CAs, and none is deleted automatically.
+/// A namespace has few clusters. Write access to its settings is enough to create CAs, and none is deleted automatically.
 const MAX_CAS_PER_NAMESPACE: usize = 16;
 
 /// The caller holds the lock of the owner.

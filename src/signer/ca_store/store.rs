@@ -150,7 +150,8 @@ impl CaStore {
     /// A certificate for the signer's own port. It is kept only in memory.
     pub async fn issue_serving_certificate(&self, names: &[Host]) -> Result<ServingCertificate, SignerRefusal> {
         let issuer = self.issuing_ca(&CaOwner::Signer, SERVING_LIFETIME).await?;
-        let (ca, clients) = (&issuer.ca, WebPkiClientVerifier::no_client_auth());
+        let ca = &issuer.ca;
+        let clients = WebPkiClientVerifier::no_client_auth();
         ServingCertificate::issue(ca, &issuer.intermediates, "kraftlet-signer", names, SERVING_LIFETIME, clients)
     }
 
@@ -263,7 +264,8 @@ impl CaStore {
                 tracing::debug!("CA {owner} is not published, because its namespace or its Secret no longer exists");
             }
             Err(refusal) => {
-                let (reason, causes) = (refusal.reason(), error_chain(&refusal));
+                let reason = refusal.reason();
+                let causes = error_chain(&refusal);
                 tracing::warn!(reason = reason.name(), "cannot maintain CA {owner}: {causes}");
             }
         }
@@ -297,7 +299,8 @@ impl CaStore {
     /// Also returns the resource version of the list.
     pub(super) async fn list_ca_secrets(&self) -> Result<(Vec<SecretKeys>, String), SignerRefusal> {
         let path = ApiResource::SECRETS.in_namespace(&self.namespace).map_err(SignerRefusal::api_error(CA_SECRET))?;
-        let (selection, mut secrets) = (ListParams::default().labels(&ca_selector()), Vec::new());
+        let selection = ListParams::default().labels(&ca_selector());
+        let mut secrets = Vec::new();
         let version = self.api.for_each(&path, selection, &mut |secret| secrets.push(secret)).await;
         Ok((secrets, version.map_err(SignerRefusal::api_error("the Secrets with the CAs"))?))
     }
@@ -381,7 +384,8 @@ impl CaStore {
     }
 
     pub(super) fn new_ca(&self, owner: &CaOwner) -> Result<CertificateAuthority, SignerRefusal> {
-        let (key, serial) = (generate_key(KeyAlgorithm::default())?, random_serial()?);
+        let key = generate_key(KeyAlgorithm::default())?;
+        let serial = random_serial()?;
         let name = owner.common_name(&serial.short());
         let serial = serial.stamped(ca_status::LIMITED_CA, SystemTime::now());
         Ok(CertificateAuthority::self_signed(&name, key, serial, self.schedule.lifetime, SystemTime::now())?)

@@ -59,13 +59,14 @@ pub fn import_ca(stored: &CaSecret, input: &IssuingCa, now: SystemTime) -> Resul
     update_retired(&mut copy, &present, input)?;
 
     let signing = present.ca.certificate();
+    let has_next = next_certificate(&copy).is_some();
     copy.metadata.annotations.remove(KEY_KEPT);
-    if input.ca.key().matches(signing) && (input.ca.certificate() != signing || next_certificate(&copy).is_some()) {
+    if input.ca.key().matches(signing) && (input.ca.certificate() != signing || has_next) {
         copy.metadata.annotations.insert(KEY_KEPT.to_owned(), "true".to_owned());
     }
 
-    let is_trusted = if next_certificate(&copy).is_some() {
-        present.ca.certificate().is_same_ca(input.ca.certificate()) && input.is_anchored_in(&present.anchors)
+    let is_trusted = if has_next {
+        signing.is_same_ca(input.ca.certificate()) && input.is_anchored_in(&present.anchors)
     } else {
         input.is_anchored_in(&certificates(&copy, INPUT_ANCHORS)?)
     };
@@ -179,7 +180,7 @@ fn update_retired(copy: &mut CaSecret, present: &IssuingCa, input: &IssuingCa) -
 }
 
 fn key_digest(ca: &Certificate) -> String {
-    format!("{:.16}", Fingerprint::of(ca.public_key()).to_string())
+    Fingerprint::of(ca.public_key()).stored_prefix()
 }
 
 /// `place` is `tls` or `next`.

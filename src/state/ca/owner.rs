@@ -44,8 +44,8 @@ impl CaOwner {
     /// the CA of another cluster.
     pub fn copy_name(&self) -> String {
         let name = self.to_string();
-        let digest = Fingerprint::of(name.as_bytes()).to_string();
-        format!("copy-of-{:.128}-{digest:.16}", name.replace('.', "-"))
+        let digest = Fingerprint::of(name.as_bytes()).stored_prefix();
+        format!("copy-of-{:.128}-{digest}", name.replace('.', "-"))
     }
 
     /// The common name of a new CA. `random_suffix` distinguishes it from the previous one: TLS libraries find the

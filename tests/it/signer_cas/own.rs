@@ -65,7 +65,10 @@ fn start_with_signers_ca() -> (SignerTestBench, TestCa) {
 fn expect(bench: &SignerTestBench, signing: &TestCa, trusted: &[&TestCa]) {
     let set = |all: &[Certificate]| BTreeSet::from_iter(all.iter().map(Certificate::fingerprint));
     let want = set(&Vec::from_iter(trusted.iter().flat_map(|ca| certificates(&ca.certificate))));
-    wait_for("the anchors", || bench.objects.get(TRUST).filter(|_| set(&certificates(&published(bench))) == want));
+    wait_for("the anchors", || {
+        bench.objects.get(TRUST)?;
+        (set(&certificates(&published(bench))) == want).then_some(())
+    });
 
     let bundle = bench.fetch().unwrap();
     signing.assert_has_signed(bundle.leaf());

@@ -8,7 +8,7 @@ use kraftlet::pki::Certificate;
 use serde_json::{Value, json};
 
 use crate::signer_cas::{
-    ARGUMENTS, SECRET, TestCa, assert_refused, certificates, publish, published, secret, wait_for_leader,
+    ARGUMENTS, SECRET, TestCa, annotate, assert_refused, certificates, publish, published, secret, wait_for_leader,
 };
 use crate::simulation::{SeededRandom, seeds};
 use crate::support::signer_bench::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, request};
@@ -55,10 +55,6 @@ fn annotation(bench: &SignerTestBench, name: &str) -> Option<String> {
     stored(bench)["metadata"]["annotations"][name].as_str().map(str::to_owned)
 }
 
-fn annotate(bench: &SignerTestBench, name: &str, value: &str) {
-    bench.objects.edit(SECRET, |secret| secret["metadata"]["annotations"][name] = json!(value));
-}
-
 /// The names of the Secrets that have this key, and that a backup selects.
 fn holders(bench: &SignerTestBench, key: &Value) -> Vec<String> {
     let mut secrets = bench.objects.objects_below(SECRETS);
@@ -68,12 +64,12 @@ fn holders(bench: &SignerTestBench, key: &Value) -> Vec<String> {
 }
 
 fn begin_rotation(bench: &SignerTestBench) {
-    annotate(bench, "kraftlet.dev/rotate", "now");
+    annotate(bench, SECRET, "kraftlet.dev/rotate", "now");
     wait_for("the next CA", || annotation(bench, "kraftlet.dev/next-trusted-since"));
 }
 
 fn order_restore(bench: &SignerTestBench, name: &str) {
-    annotate(bench, RESTORE, name);
+    annotate(bench, SECRET, RESTORE, name);
     wait_for("the end of the order", || annotation(bench, RESTORE).is_none().then_some(()));
 }
 
@@ -92,8 +88,8 @@ fn replaced_by_0_3_0(first: &TestCa, cluster_id: &str) -> SignerTestBench {
     secret["data"]["former.crt"] = former["data"]["tls.crt"].clone();
     secret["data"]["former.key"] = former["data"]["tls.key"].clone();
     bench.objects.put(SECRET, secret);
-    annotate(&bench, "kraftlet.dev/ca-format", "2");
-    annotate(&bench, "kraftlet.dev/tenant", &format!("{cluster_id} n-2"));
+    annotate(&bench, SECRET, "kraftlet.dev/ca-format", "2");
+    annotate(&bench, SECRET, "kraftlet.dev/tenant", &format!("{cluster_id} n-2"));
     create_cluster(&bench, "n-2", cluster_id);
     bench
 }
@@ -132,7 +128,7 @@ fn only_another_cluster_in_another_namespace_gets_another_ca() {
 fn ca_returns_with_its_names_and_its_unfinished_rotation() {
     let bench = start_signer();
     start_in_new_namespace(&bench, "n-1", FIRST_ID);
-    annotate(&bench, ALLOWED_NAMES, ".example.com");
+    annotate(&bench, SECRET, ALLOWED_NAMES, ".example.com");
     begin_rotation(&bench);
     let mut before = stored(&bench);
     for (namespace_uid, cluster_id) in [("n-2", OTHER_ID), ("n-3", "third")] {
@@ -221,7 +217,7 @@ fn ca_of_0_3_0_returns_only_with_its_trust_anchors() {
 fn advised_command_brings_back_a_ca_of_0_3_0() {
     let first = TestCa::new("first");
     let mut bench = replaced_by_0_3_0(&first, FIRST_ID);
-    annotate(&bench, ALLOWED_NAMES, ".example.com");
+    annotate(&bench, SECRET, ALLOWED_NAMES, ".example.com");
     let second_key = stored(&bench)["data"]["tls.key"].clone();
     restart_signer(&mut bench);
     let advised = advised_secret(&mut bench);
@@ -322,7 +318,7 @@ fn no_sequence_of_tenants_loses_or_inherits_a_ca() {
             } else {
                 assert!(cas.iter().flat_map(keys).all(|key| !keys(&found).contains(&key)), "step {step}");
                 assert_eq!(annotation(&bench, ALLOWED_NAMES), None, "step {step}");
-                annotate(&bench, ALLOWED_NAMES, &own_name);
+                annotate(&bench, SECRET, ALLOWED_NAMES, &own_name);
                 cas.push(found.clone());
             }
             let issuer = kraftlet::state::parse_ca_secret(&serde_json::from_value(found).unwrap()).unwrap();

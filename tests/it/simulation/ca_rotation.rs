@@ -185,7 +185,9 @@ impl RotationSimulation {
 
     /// Checks that the handshake between any two running nodes succeeds, in both directions.
     fn check_handshakes(&self) {
-        if let Some((a, b)) = self.failing_handshake().filter(|_| !self.is_healing) {
+        if !self.is_healing
+            && let Some((a, b)) = self.failing_handshake()
+        {
             panic!("node {a} cannot talk to node {b}\n{}", self.describe());
         }
     }
