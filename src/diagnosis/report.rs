@@ -47,6 +47,11 @@ impl DoctorReport {
         self.all.extend(found);
     }
 
+    pub fn append(&mut self, other: &Self) {
+        self.add_checks(other.check_count, other.all.iter().cloned());
+        other.unchecked.iter().for_each(|what| self.add_unchecked(what));
+    }
+
     /// Notes something that need not be checked, or that a finding prevents. It does not affect the exit code.
     pub fn add_unchecked(&mut self, what: impl fmt::Display) {
         let what = BoundedText::new(what);

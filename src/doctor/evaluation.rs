@@ -6,10 +6,8 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::ClusterNode;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport};
 use crate::doctor::checks::engine::EngineReport;
-use crate::doctor::checks::{
-    agents, changed_node, clock, disk, engine, formation, listeners, log_recovery, properties, quorum, restart_advice,
-    stores,
-};
+use crate::doctor::checks::{agents, clock, disk, engine, formation, listeners, properties, quorum, stores};
+use crate::doctor::explanation;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
@@ -27,23 +25,21 @@ impl ClusterObservation<'_> {
             let refusals: Vec<_> = settings.refusals.iter().filter(|refusal| !is_known(refusal)).cloned().collect();
             report.add_check(refusals);
         }
+
         report.add_checks(self.handshakes.len(), listeners::evaluate(&self.handshakes, now));
         report.all.extend(self.unchecked.iter().cloned());
         report.add_check(self.denials.iter().cloned());
         for (local, engines) in self.node_files.iter().zip(&self.engine_reports) {
             self.check_engines(local, engines, &mut report);
         }
+
         self.check_quorum(&nodes.all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
         if let Some(local) = self.node_files.first() {
             report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
         }
-        let snapshots = agents::snapshots(&self.agents);
-        log_recovery::check_recovery(&snapshots, &mut report.all);
-        let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
-        changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
-        report.all.extend(agents::unexplained_health(&self.agents, &report.all, now));
-        restart_advice::withdraw_harmful_restarts(&mut report.all);
+
+        explanation::explain(&mut report, &self.agents, None, now);
         report
     }
 

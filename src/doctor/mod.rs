@@ -14,12 +14,13 @@ mod agents;
 mod authorization;
 mod attached;
 mod observation;
+mod explanation;
 mod evaluation;
 mod output;
 
 pub use agents::query_agent;
-pub use checks::agents::{AgentReport, check_agents, snapshots, unexplained_health};
-pub use checks::changed_node::{DownNode, check_changed_nodes, nodes_that_cannot_join};
+pub use checks::agents::{AgentReport, check_agents, snapshots};
+pub use checks::changed_node::DownNode;
 pub use checks::comparison::{
     NodeDetails, add_differences, compare_clocks, compare_links, compare_vitals, lacks_cause,
 };
@@ -32,16 +33,15 @@ pub use checks::installation::{
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
 pub use checks::leftovers::{claim_not_grown, remaining_override};
-pub use checks::log_recovery::check_recovery;
 pub use checks::machines::check_machine;
 pub use checks::pods::{check_pods, different_reports};
 pub use checks::restart_advice::withdraw_harmful_restarts;
 pub use checks::settings::check_settings;
 pub use checks::single_failure::{PlacedNode, check_single_failures};
 pub use checks::stateful_sets::{
-    blocked_update, cluster_stopped, outdated_template, pod_not_injected, pods_missing, stateful_sets_unknown,
-    template_unknown,
+    cluster_stopped, outdated_template, pod_not_injected, pods_missing, stateful_sets_unknown, template_unknown,
 };
+pub use explanation::{PodFacts, explain};
 pub use output::DoctorView;
 
 use std::path::PathBuf;

@@ -69,7 +69,7 @@ pub fn snapshots(all: &[AgentReport]) -> Vec<&Snapshot> {
 
 /// The findings about nodes that their agents do not report as healthy, if `known` has only warnings. Otherwise the
 /// doctor would call a cluster healthy that `status` does not.
-pub fn unexplained_health(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
+pub(crate) fn unexplained_health(all: &[AgentReport], known: &[DoctorFinding], now: SystemTime) -> Vec<DoctorFinding> {
     if known.iter().any(|finding| finding.severity != DoctorSeverity::Warning) {
         return Vec::new();
     }

@@ -33,7 +33,7 @@ pub(crate) fn nodes_without_listeners(known: &[DoctorFinding], snapshots: &[&Sna
 }
 
 /// The nodes whose Kafka runs and cannot join the others, so that no container fails.
-pub fn nodes_that_cannot_join(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
+pub(crate) fn nodes_that_cannot_join(known: &[DoctorFinding], snapshots: &[&Snapshot]) -> Vec<DownNode> {
     let reasons = [Reason::LoginRejected, Reason::NodeAddressMismatch, Reason::NodeCutOff, Reason::NodePrincipalDenied];
     let down_node = |snapshot: &&Snapshot| {
         let mut of_pod = known.iter().filter(|finding| finding.pod() == Some(snapshot.node.pod.as_str()));
@@ -47,7 +47,7 @@ pub fn nodes_that_cannot_join(known: &[DoctorFinding], snapshots: &[&Snapshot]) 
 
 /// Adds a finding for each node that is down after a change. `outdated_pods` were created from an earlier template of
 /// their StatefulSet.
-pub fn check_changed_nodes(
+pub(crate) fn check_changed_nodes(
     down: &[DownNode],
     snapshots: &[&Snapshot],
     outdated_pods: &[&str],

@@ -20,7 +20,7 @@ const EXPECTED: [Reason; 9] = [
 ];
 
 /// Replaces the expected findings about each recovering broker by one warning.
-pub fn check_recovery(snapshots: &[&Snapshot], findings: &mut Vec<DoctorFinding>) {
+pub(crate) fn check_recovery(snapshots: &[&Snapshot], findings: &mut Vec<DoctorFinding>) {
     for snapshot in snapshots {
         let Some(LogRecovery { recovered_partitions, all_partitions }) = ongoing(snapshot) else { continue };
         let pod = snapshot.node.pod.as_str();

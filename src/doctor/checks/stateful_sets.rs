@@ -54,7 +54,7 @@ pub fn template_unknown(message: &str) -> DoctorFinding {
 
 /// The finding if the only pod that is not ready has an outdated template, and stays down. The StatefulSet controller
 /// always replaces the highest outdated ordinal next (`updateStatefulSet`), which the cluster cannot spare then.
-pub fn blocked_update(
+pub(crate) fn blocked_update(
     pods: &[ClusterPod],
     outdated_pods: &[&str],
     down: &[DownNode],

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::diagnosis::DoctorFinding;
+use crate::diagnosis::{DoctorFinding, DoctorSeverity};
 use crate::doctor::AgentReport;
 use crate::kafka::NodeId;
 use crate::on_call::MAX_CONCURRENT;
@@ -22,6 +22,9 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
 /// On a busy machine a single connection times out now and then.
 const RECHECK_DELAY: Duration = Duration::from_secs(2);
 
+/// Those timeouts can also point to the wrong node. So a critical finding that is new in the second observation gets a third.
+const MAX_RECHECKS: usize = 2;
+
 /// The reports have the order of `pods`.
 pub(super) async fn query_agents<'a>(
     session: &ClusterSession,
@@ -35,26 +38,40 @@ pub(super) async fn query_agents<'a>(
     program::run_concurrently(MAX_CONCURRENT, queries).await
 }
 
-/// The findings about the nodes that differ in two observations. `agents` become those of the second.
+/// The findings about the nodes that differ in two observations. `agents` become those of the last.
 pub(super) async fn compare_agents(
     session: &ClusterSession,
     settings: &ClusterSettings,
     agents: &mut [AgentReport],
 ) -> Vec<DoctorFinding> {
-    let first = compare(session, settings, agents);
-    if first.is_empty() {
-        return first;
+    let mut earlier = compare(session, settings, agents);
+    let mut confirmed = Vec::new();
+    if earlier.is_empty() {
+        return confirmed;
     }
-    sleep(RECHECK_DELAY).await;
+
+    for _ in 0..MAX_RECHECKS {
+        sleep(RECHECK_DELAY).await;
+        query_again(session, agents).await;
+
+        confirmed = compare(session, settings, agents);
+        let new =
+            Vec::from_iter(confirmed.extract_if(.., |finding| earlier.iter().all(|known| known.pod != finding.pod)));
+        if new.iter().all(|finding| finding.severity == DoctorSeverity::Warning) {
+            break;
+        }
+        earlier.extend(new);
+    }
+    confirmed
+}
+
+async fn query_again(session: &ClusterSession, agents: &mut [AgentReport]) {
     // A second query of an agent that does not respond would take as long as the first.
     let responding = session.pods.iter().zip(agents.iter()).filter(|(_, agent)| agent.status.is_ok());
     let again = query_agents(session, responding.map(|(pod, _)| pod)).await;
     for (agent, again) in agents.iter_mut().filter(|agent| agent.status.is_ok()).zip(again) {
         *agent = again;
     }
-    let mut second = compare(session, settings, agents);
-    second.retain(|finding| first.iter().any(|earlier| earlier.pod == finding.pod));
-    second
 }
 
 /// The names of the pods by their node ids, also of those whose agents do not respond.

@@ -5,26 +5,20 @@
 use kube::core::params::ListParams;
 use serde_json::Value;
 
-use crate::base::error_chain;
-use crate::diagnosis::DoctorReport;
-use crate::doctor;
 use crate::kubernetes::{ApiResource, ApiResult};
 use crate::session::ClusterSession;
+use crate::workloads::ClusterPod;
 
 /// Of a pod that has a machine, the scheduler's warnings are outdated.
 const POD_WARNINGS: &str = "involvedObject.kind=Pod,type=Warning,reason!=FailedScheduling";
 
 /// The status of a pod does not say that it waits for a volume or for its network.
-pub(super) async fn explain_waiting_pods(session: &ClusterSession, report: &mut DoctorReport) {
-    let waiting =
-        Vec::from_iter(session.pods.iter().filter(|pod| !pod.machine().is_empty() && !pod.has_run_container()));
-    if waiting.is_empty() {
-        return;
-    }
-    match list_events(session, POD_WARNINGS).await {
-        Ok(warnings) => doctor::quote_pod_warnings(&waiting, &warnings, &mut report.all),
-        Err(error) => report.add_unchecked(format_args!("why pods do not start: {}", error_chain(&error))),
-    }
+pub(super) async fn read_pod_warnings(session: &ClusterSession) -> ApiResult<Vec<Value>> {
+    if waiting_pods(&session.pods).is_empty() { Ok(Vec::new()) } else { list_events(session, POD_WARNINGS).await }
+}
+
+pub(super) fn waiting_pods(pods: &[ClusterPod]) -> Vec<&ClusterPod> {
+    pods.iter().filter(|pod| !pod.machine().is_empty() && !pod.has_run_container()).collect()
 }
 
 pub(super) async fn list_events(session: &ClusterSession, field_selector: &str) -> ApiResult<Vec<Value>> {

@@ -12,6 +12,7 @@ mod dependencies;
 mod stateful_sets;
 mod agents;
 mod next_stop;
+mod evaluation;
 mod cluster_report;
 
 use std::time::Duration;

@@ -98,7 +98,11 @@ pub fn compare_links(
     while let Some(node) = most_suspect(&nodes, &failed, &reached, now) {
         let own: Vec<FailedLink<'_>> = failed.extract_if(.., |link| link.has_end(node)).collect();
         let has_other_ca = own.iter().all(|link| link.fault == LinkFault::UnknownCa);
-        findings.push(if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own, now) });
+        let finding = if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own, now) };
+
+        let is_only_fault = findings.is_empty() && failed.is_empty() && own.len() > 1;
+        let can_move = is_only_fault && finding.reason == Reason::NodeCutOff;
+        findings.push(if can_move { finding.with_evidence_lines(node.move_hint(pods)) } else { finding });
     }
     findings
 }
@@ -294,6 +298,20 @@ impl LinkedNode<'_> {
         let is_serving = self.snapshot?.broker.as_ref()?.status == BrokerStatus::Unfenced;
         is_serving
             .then_some("its own agent reaches Kafka, so large packets may be lost; compare the MTU of its machine")
+    }
+
+    /// A node that is cut off cannot tell that its peers work, so its agent refuses an eviction. A deletion keeps the disk.
+    fn move_hint(&self, pods: &[ClusterPod]) -> Option<String> {
+        let name = self.name();
+        if self.snapshot.is_none() || pods.iter().any(|pod| pod.name() != name && pod.not_ready_reason().is_some()) {
+            return None;
+        }
+        Some(format!(
+            "its peers reach each other; to stop it although its agent refuses: kubectl cordon {} && kubectl delete pod {name} \
+             -n {} --grace-period 30",
+            self.pod.machine(),
+            self.pod.metadata.namespace
+        ))
     }
 
     fn is_fenced(&self) -> bool {

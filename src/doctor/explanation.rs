@@ -1,0 +1,42 @@
+//! The steps that both doctors take after their checks. Each rewrites or adds findings by those before it, so their order
+//! decides the diagnosis.
+
+use std::time::SystemTime;
+
+use crate::diagnosis::DoctorReport;
+use crate::doctor::checks::agents::AgentReport;
+use crate::doctor::checks::changed_node::DownNode;
+use crate::doctor::checks::{agents, changed_node, log_recovery, restart_advice, stateful_sets};
+use crate::workloads::ClusterPod;
+
+/// What only the API server shows.
+pub struct PodFacts<'a> {
+    pub pods: &'a [ClusterPod],
+    pub with_outdated_template: &'a [&'a str],
+    pub crashed: Vec<&'a str>,
+    pub not_starting: Vec<DownNode>,
+}
+
+/// The doctor in a pod has no `facts`.
+pub fn explain(report: &mut DoctorReport, agents: &[AgentReport], facts: Option<PodFacts<'_>>, now: SystemTime) {
+    let snapshots = agents::snapshots(agents);
+
+    // A broker that recovers its logs is not down, unless it has crashed meanwhile.
+    let mut alive = snapshots.clone();
+    alive.retain(|snapshot| facts.as_ref().is_none_or(|facts| !facts.crashed.contains(&snapshot.node.pod.as_str())));
+    log_recovery::check_recovery(&alive, &mut report.all);
+
+    // A node that is down may be the first with a change.
+    if let Some(PodFacts { pods, with_outdated_template, not_starting: mut down, .. }) = facts {
+        down.retain(|node| report.all.contains(&node.finding));
+        down.extend(changed_node::nodes_that_cannot_join(&report.all, &snapshots));
+        changed_node::check_changed_nodes(&down, &snapshots, with_outdated_template, &mut report.all);
+        report.add_check(stateful_sets::blocked_update(pods, with_outdated_template, &down, &report.all, now));
+    } else {
+        let down = changed_node::nodes_without_listeners(&report.all, &snapshots);
+        changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
+    }
+
+    report.all.extend(agents::unexplained_health(agents, &report.all, now));
+    restart_advice::withdraw_harmful_restarts(&mut report.all);
+}
