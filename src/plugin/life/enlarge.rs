@@ -3,11 +3,14 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
+use std::io::{IsTerminal, stdin, stdout};
 
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::base::Reason;
+use crate::base::{Reason, Severity};
+use crate::cluster::ProcessRoles;
+use crate::inject;
 use crate::kubernetes::{
     ApiError, ApiResource, ApiResult, ResourcePath, claim_capacity, list, object_name, requested_storage,
 };
@@ -36,7 +39,8 @@ pub(crate) struct KubectlEnlargeArgs {
     /// The new size of each disk
     #[arg(long)]
     size: DiskSize,
-    /// Only this pool, by its StatefulSet or its name in the chart; may be repeated
+    /// Only this pool, by its StatefulSet or its name in the chart; may be repeated. In a terminal, a cluster with dedicated
+    /// controllers needs it
     #[arg(long, value_parser = ObjectName::parse_stateful_set)]
     pool: Vec<String>,
     /// The name of the volumeClaimTemplate; needed if a pool has several
@@ -55,6 +59,7 @@ struct PoolDisks {
     set: StatefulSet,
     path: ResourcePath,
     template: Value,
+    has_only_controllers: bool,
 }
 
 /// A tool that repairs drift can be faster, and create the StatefulSet with its former size.
@@ -97,8 +102,17 @@ async fn select_pools(cluster: &NamedCluster, args: &KubectlEnlargeArgs) -> Resu
         let manifest = cluster.api.get(&path).await.map_err(|error| cluster.failure(&error))?;
         // A replacement needs the settings, so their absence has to be found before it begins.
         let settings = ApiResource::CONFIG_MAPS.named(cluster.api.namespace(), set.config_map().unwrap_or_default())?;
-        cluster.api.get::<Value>(&settings).await.map_err(|error| cluster.failure(&error))?;
-        pools.push(PoolDisks { set, path, template: select_template(&manifest, args.claim.as_deref())?.clone() });
+        let settings: Value = cluster.api.get(&settings).await.map_err(|error| cluster.failure(&error))?;
+
+        let roles =
+            inject::parse_settings(&settings).ok().and_then(|settings| Some(settings.pool(&set.metadata.name)?.roles));
+        let has_only_controllers = roles == Some(ProcessRoles::Controller);
+        pools.push(PoolDisks {
+            set,
+            path,
+            template: select_template(&manifest, args.claim.as_deref())?.clone(),
+            has_only_controllers,
+        });
     }
     Ok(pools)
 }
@@ -147,6 +161,23 @@ impl Enlargement<'_> {
                 "the pools have different sizes ({sizes}); want --pool for each one to enlarge"
             )));
         }
+        if has_all_pools { self.check_controllers() } else { Ok(()) }
+    }
+
+    /// Controllers need far less space than brokers. A script may set one size for all pools afterwards, so only a person
+    /// is stopped.
+    fn check_controllers(&self) -> Result<(), CommandError> {
+        let mut growing = self.pools.iter().filter(|pool| !self.size.equals(requested_storage(&pool.template)));
+        let Some(pool) = growing.find(|pool| pool.has_only_controllers) else { return Ok(()) };
+
+        let name = &pool.set.metadata.name;
+        let effect =
+            format!("without --pool, the controllers of {name} get {} too, and disks cannot shrink", self.size);
+        if stdin().is_terminal() && stdout().is_terminal() {
+            let names = Vec::from_iter(self.pools.iter().map(|pool| pool.set.metadata.name.as_str())).join(", ");
+            return Err(misuse(&format!("{effect}; want --pool for each one to enlarge: {names}")));
+        }
+        self.cluster.progress.print(&Severity::Warning.label(effect));
         Ok(())
     }
 
