@@ -134,7 +134,10 @@ async fn query_agents(api: &ApiClient, name: &str) -> Result<AgentEvidence, Repo
             addresses.extend(pod.agent_address());
         }
     };
-    let selection = ListParams::default().labels(&format!("{CLUSTER_ANNOTATION}={name}"));
+
+    // Each new pod of a new cluster causes this list. Those before it have not started yet, and may be hundreds.
+    let selection =
+        ListParams::default().labels(&format!("{CLUSTER_ANNOTATION}={name}")).fields("status.phase!=Pending");
     let listed = async { api.for_each(&ApiResource::PODS.in_namespace(api.namespace())?, selection, &mut add).await };
     listed
         .await
