@@ -50,7 +50,7 @@ pub use peer_links::{PeerLink, PeerLinks};
 pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controllers};
 pub use quorum_state::describe_voter;
 pub use release::{QueriedPeers, may_release};
-pub use replication::{IncomingReplicas, ReplicationHistory, ReplicationObservation};
+pub use replication::{IncomingReplicas, MeasuredSize, ReplicationHistory, ReplicationObservation};
 pub use shutdown::{ShutdownPhase, ShutdownTimeouts};
 pub use startup::log_dirs::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};

@@ -188,6 +188,14 @@ impl OwnTopics {
         found
     }
 
+    pub fn throttled_partitions(&self) -> PartitionSet {
+        let names = self.throttled_topics();
+        let topics = self.topics.values().filter(|topic| names.contains(&topic.name));
+        topics
+            .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)))
+            .collect()
+    }
+
     pub fn throttled_topics(&self) -> BTreeSet<String> {
         let throttled = self.configs.iter().filter(|(_, config)| config.has_throttled_replicas);
         throttled.map(|(name, _)| name.clone()).collect()

@@ -30,6 +30,8 @@ pub struct BrokerPartitions {
     pub sole_in_sync: PartitionSample,
     /// The other brokers in its rack that have no replica of its partitions. They may stop at the same time.
     pub may_stop_with: BTreeSet<NodeId>,
+    /// Why a replication throttle would keep the other replicas from following a new leader.
+    pub throttle_blocker: Option<StopFinding>,
     recoverable_under_min_isr: PartitionSample,
     would_fall_under_min_isr: PartitionSample,
     out_of_sync: PartitionSample,
@@ -67,6 +69,7 @@ impl BrokerPartitions {
             under_min_isr: empty(),
             sole_in_sync: empty(),
             may_stop_with: BTreeSet::new(),
+            throttle_blocker: None,
             recoverable_under_min_isr: empty(),
             would_fall_under_min_isr: empty(),
             out_of_sync: empty(),
@@ -143,6 +146,7 @@ impl BrokerPartitions {
             self.sole_in_sync.finding(Reason::OtherReplicasNotInSync, &sole),
             self.recoverable_under_min_isr.finding(Reason::PartitionsUnderMinIsr, &under),
             self.would_fall_under_min_isr.finding(Reason::PartitionsAtMinIsr, &would_fall),
+            self.throttle_blocker.clone(),
         ];
         findings.into_iter().flatten().collect()
     }

@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::base::reporting::{HealthCondition, pluralize};
-use crate::kafka::{NodeId, PartitionSet};
+use crate::kafka::{NodeId, PartitionSet, THROTTLED_REPLICAS_KEYS};
 use crate::quorum::conditions::{STATUS, condition_with_remedy};
 use crate::quorum::partitions::PartitionSample;
-use crate::quorum::status::BrokerStatus;
+use crate::quorum::status::{BrokerStatus, StopFinding};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationObservation {
@@ -22,10 +22,18 @@ pub struct ReplicationObservation {
     pub throttled_topics: BTreeSet<String>,
     /// The rates of this broker, each as `key=value`.
     pub throttle_rates: Vec<String>,
+    /// The size of this broker's replicas of those topics. It is measured only while the broker has a rate too.
+    pub throttled_size: Option<MeasuredSize>,
     /// Whether a reassignment of any partition may have run since the last observation.
     pub may_have_moves: bool,
     /// `None` if there are none, or if they are unknown.
     pub incoming: Option<IncomingReplicas>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MeasuredSize {
+    pub bytes: u64,
+    pub at: SystemTime,
 }
 
 /// The new replicas that reassignments copy to this broker.
@@ -43,6 +51,8 @@ pub struct ReplicationHistory {
     latest: ReplicationObservation,
     out_of_sync_since: BTreeMap<(String, i32), SystemTime>,
     unused_throttle_since: Option<SystemTime>,
+    /// The bytes per second that the throttled replicas have got; `None` before the second measurement.
+    throttled_traffic: Option<u64>,
     /// When the broker was last observed to be starting, fenced or frozen.
     not_serving_at: Option<SystemTime>,
     /// The incoming replicas when they last made progress.
@@ -58,7 +68,7 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(5 * 60);
 /// The partitions still serve without the replica, but the failure of another broker may stop their writes.
 const REPAIR_TIME: Duration = Duration::from_secs(60 * 60);
 
-/// A throttle does no harm while all replicas are in sync, so its deadline is always this far away.
+/// A throttle does no harm until a replica lags or gets another leader, so its deadline is always this far away.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The bytes per second below which a reassignment counts as stalled: a gigabyte would take more than an hour. No throttle
@@ -97,7 +107,41 @@ impl ReplicationHistory {
         if !self.last_progress.as_ref().zip(observation.incoming.as_ref()).is_some_and(is_stalled) {
             self.last_progress.clone_from(&observation.incoming);
         }
+        self.record_traffic(observation.throttled_size);
         self.latest = observation;
+    }
+
+    /// If retention has deleted more than was written, the last figure stays.
+    fn record_traffic(&mut self, size: Option<MeasuredSize>) {
+        let Some((before, now)) = self.latest.throttled_size.zip(size) else {
+            self.throttled_traffic = None;
+            return;
+        };
+        let traffic =
+            now.bytes.checked_sub(before.bytes).and_then(|bytes| bytes.checked_div(age(before.at, now.at).as_secs()));
+        self.throttled_traffic = traffic.or(self.throttled_traffic);
+    }
+
+    /// After a change of leader, a follower counts as out of sync until its first fetch, and its throttle can keep it from
+    /// that fetch (`RemoteLeaderEndPoint.shouldFollowerThrottle`). The traffic of its other partitions uses up the rate.
+    /// This broker's rates and traffic stand for those of its peers. `tool` is the command for Kafka's configs.
+    pub fn throttle_blocker(&self, tool: &str) -> Option<StopFinding> {
+        self.unused_throttle_since?;
+        let topic = self.latest.throttled_topics.first()?;
+        let rate: u64 =
+            self.latest.throttle_rates.iter().filter_map(|rate| rate.split_once('=')?.1.parse().ok()).min()?;
+        let traffic = match self.throttled_traffic {
+            Some(traffic) if traffic < rate => return None,
+            Some(traffic) => format!("get {traffic}"),
+            None => "may get more".to_owned(),
+        };
+
+        let message = format!(
+            "a forgotten throttle permits {rate} bytes/s, and its topics {traffic}, so a change of leaders could end their \
+             writes. Run in Kafka's container: {tool} --alter --topic {topic} --add-config {}=",
+            THROTTLED_REPLICAS_KEYS.join("=,")
+        );
+        Some(StopFinding::new(Reason::ReplicationThrottleForgotten, message))
     }
 
     /// Causes come before their consequences.
@@ -209,6 +253,7 @@ mod tests {
             let text = |letter, text: &str| letters.contains(letter).then(|| text.to_owned());
             let lagging = [text('l', "orders").zip(Some(0)), text('m', "orders").zip(Some(1))];
             let observation = ReplicationObservation {
+                throttled_size: None,
                 incoming: None,
                 offline_log_dirs: text('o', "/data/1").into_iter().collect(),
                 out_of_sync: lagging.into_iter().flatten().collect(),
@@ -285,5 +330,31 @@ mod tests {
         assert_eq!(after_copying(&[(1, 1000), (1, 1000)]), [""; 0]);
         assert_eq!(after_copying(&[(1, 1000), (1, 1000), (1, 90_000)]), [""; 0]);
         assert_eq!(after_copying(&[(2, 1000), (2, 1000), (1, 1000)]), [""; 0]);
+    }
+
+    #[test]
+    fn throttle_blocks_a_stop_only_below_the_traffic() {
+        for (sizes, may_have_moves, want) in [
+            (&[0][..], false, true),
+            (&[0, 3000], false, false),
+            (&[0, 300_000], false, true),
+            (&[0, 300_000, 0], false, true),
+            (&[0, 300_000, 300_000], false, false),
+            (&[0, 300_000], true, false),
+        ] {
+            let mut history = ReplicationHistory::default();
+            for (round, bytes) in (0..).zip(sizes) {
+                let at = SystemTime::UNIX_EPOCH + Duration::from_secs(30 * round);
+                let observation = ReplicationObservation {
+                    throttled_topics: ["orders".to_owned()].into(),
+                    throttle_rates: vec!["follower.replication.throttled.rate=1024".to_owned()],
+                    throttled_size: Some(MeasuredSize { bytes: *bytes, at }),
+                    may_have_moves,
+                    ..ReplicationObservation::default()
+                };
+                history.record(observation, at);
+            }
+            assert_eq!(history.throttle_blocker("configs").is_some(), want, "{sizes:?}");
+        }
     }
 }

@@ -22,7 +22,7 @@ use crate::kafka::{
 };
 use crate::program::run_concurrently;
 use crate::quorum::{
-    BrokerPartitions, IncomingReplicas, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage,
+    BrokerPartitions, IncomingReplicas, MeasuredSize, OwnTopicConfig, OwnTopics, ReplicationObservation, TopicCoverage,
 };
 use crate::sidecar::quorum::metadata_follower::{FollowOutcome, MetadataFollower, ObservedLeader};
 
@@ -33,6 +33,7 @@ pub struct PartitionReader {
     listed: Vec<ListedBroker>,
     offline_log_dirs: Vec<String>,
     throttle_rates: Vec<String>,
+    throttled_size: Option<MeasuredSize>,
     /// Whether any partition is reassigned, and those that get a replica on this broker; `None` if unknown.
     reassignments: Option<(bool, PartitionSet)>,
     incoming: Option<IncomingReplicas>,
@@ -109,6 +110,7 @@ impl PartitionReader {
             listed: Vec::new(),
             offline_log_dirs: Vec::new(),
             throttle_rates: Vec::new(),
+            throttled_size: None,
             reassignments: None,
             incoming: None,
             configs_marked_at: None,
@@ -177,14 +179,20 @@ impl PartitionReader {
         }
     }
 
-    /// A broker forwards the request for reassignments to the leader. That must not delay the verdict on a stop.
+    /// A broker forwards the request for reassignments to the leader. That delays the verdict on a stop only if a throttle
+    /// decides about it.
     fn needs_details(&self, query: &PartitionQuery) -> bool {
-        let is_possible = query.may_serve && query.leader.is_some() && !query.is_stopping;
+        let is_possible = query.may_serve && query.leader.is_some() && (!query.is_stopping || self.is_throttled());
         is_possible
             && is_due(self.details_requested_at, DETAILS_INTERVAL, query.now)
             && (self.topics.outdated.throttle_rates
                 || self.needs_reassignments()
+                || self.is_throttled()
                 || !self.incoming_partitions().is_empty())
+    }
+
+    fn is_throttled(&self) -> bool {
+        !self.throttle_rates.is_empty() && !self.topics.throttled_topics().is_empty()
     }
 
     /// Reassignments matter only as the explanation of a throttle or of a replica that is not in sync.
@@ -249,7 +257,7 @@ impl PartitionReader {
             self.details_requested_at = Some(query.now);
             if is_own {
                 let details = self.update_details(&mut connection).await;
-                let sizes = self.measure_incoming(&mut connection, query.observed_at).await;
+                let sizes = self.measure_replicas(&mut connection, query.observed_at).await;
                 self.details_failure = details.and(sizes).err().map(|error| error_chain(&error));
             }
         }
@@ -340,12 +348,18 @@ impl PartitionReader {
         }
     }
 
-    async fn measure_incoming(&mut self, own: &mut KafkaConnection, at: SystemTime) -> Result<(), ConnectionError> {
+    async fn measure_replicas(&mut self, own: &mut KafkaConnection, at: SystemTime) -> Result<(), ConnectionError> {
         self.incoming = None;
         let partitions = self.incoming_partitions();
         if !partitions.is_empty() {
             let bytes = own.log_dirs(Some(&partitions)).await?.replica_bytes;
             self.incoming = Some(IncomingReplicas { partitions, bytes, measured_at: at });
+        }
+
+        self.throttled_size = None;
+        if self.is_throttled() {
+            let bytes = own.log_dirs(Some(&self.topics.throttled_partitions())).await?.replica_bytes;
+            self.throttled_size = Some(MeasuredSize { bytes, at });
         }
         Ok(())
     }
@@ -370,6 +384,7 @@ impl PartitionReader {
             out_of_sync,
             throttled_topics: self.topics.throttled_topics(),
             throttle_rates: self.throttle_rates.clone(),
+            throttled_size: if self.is_throttled() { self.throttled_size } else { None },
             may_have_moves: self.topics.has_new_moves
                 || self.reassignments.as_ref().is_none_or(|(has_any, _)| *has_any),
             incoming: self.incoming.clone().filter(|incoming| incoming.partitions == self.incoming_partitions()),

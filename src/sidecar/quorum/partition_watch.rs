@@ -30,6 +30,8 @@ pub(crate) struct PartitionWatch {
     replication: ReplicationHistory,
     failure: Option<ReadFailure>,
     details_failure: Option<String>,
+    /// The command for Kafka's configs in this pod.
+    config_tool: String,
 }
 
 struct FinishedRead {
@@ -53,6 +55,10 @@ const LONG_INTERVAL: Duration = Duration::from_secs(14);
 const STOP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PartitionWatch {
+    pub(crate) fn new(config_tool: String) -> Self {
+        Self { config_tool, ..Self::default() }
+    }
+
     /// `controllers` are the endpoints that were observed, in the same order.
     pub(crate) fn record_quorum(&mut self, observation: &QuorumObservation, controllers: &[ControllerEndpoint]) {
         let responses = observation.controllers.iter().enumerate();
@@ -116,7 +122,7 @@ impl PartitionWatch {
                 self.replication.record(Default::default(), steady_now());
                 evaluator.partitions = None;
             }
-            Ok(Some(report)) => {
+            Ok(Some(mut report)) => {
                 if report.follows_changes {
                     self.stop_interval = STOP_INTERVAL;
                 } else {
@@ -124,6 +130,7 @@ impl PartitionWatch {
                 }
                 self.log_details_failure(report.details_failure);
                 self.replication.record(report.replication, report.partitions.observed_at);
+                report.partitions.throttle_blocker = self.replication.throttle_blocker(&self.config_tool);
                 evaluator.record_partitions(report.partitions);
             }
             Err(error) => {

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep_until, timeout_at};
 
-use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SidecarContext, SnapshotPublisher};
+use crate::agent::{BackgroundTask, ClusterEndpoints, ConditionLog, SidecarContext, SnapshotPublisher, config_tool};
 use crate::base::{Reason, steady_now};
 use crate::kafka::{MetaProperties, Uuid};
 use crate::node::QuorumClientConfig;
@@ -93,7 +93,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<Stop
         broker_observer: BrokerPoller::default(),
         disk_task: BackgroundTask::default(),
         durable_ends: DurableEnds::default(),
-        partitions: PartitionWatch::default(),
+        partitions: PartitionWatch::new(config_tool(&context).to_brokers),
         stop_check,
         handover: HandoverLimit::default(),
         voter_changes: VoterChanges::default(),
