@@ -1,4 +1,4 @@
-//! The former flag `--pod` of `kubectl kraftlet`. The help does not list it: pods are positional arguments.
+//! Former flags of `kubectl kraftlet`. The help does not list `--pod`: pods are positional arguments.
 
 use clap::Args;
 
@@ -14,4 +14,15 @@ pub struct PodsFlag {
 pub struct PodFlag {
     #[arg(id = "pod_flag", long = "pod", value_name = "POD", hide = true, conflicts_with = "pod")]
     pub pod: Option<String>,
+}
+
+/// For `restart`.
+#[derive(Debug, Args)]
+pub struct ElectionFlags {
+    /// Has no effect: a restart elects no leaders
+    #[arg(long = "no-elections")]
+    _no_elections: bool,
+    /// Has no effect: a restart gives no orders to the agents
+    #[arg(long = "orders-port", value_name = "PORT")]
+    _orders_port: Option<u16>,
 }

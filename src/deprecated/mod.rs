@@ -9,7 +9,7 @@ mod metrics;
 mod settings;
 mod flags;
 
-pub use flags::{PodFlag, PodsFlag};
+pub use flags::{ElectionFlags, PodFlag, PodsFlag};
 pub use json_keys::{
     DOCTOR_KEYS, ORDER_KEYS, RenamedKey, STATUS_KEYS, STOP_KEYS, add_old_keys, translate_old_document,
 };

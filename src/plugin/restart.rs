@@ -17,19 +17,17 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, Severity, error_chain};
-use crate::deprecated::PodsFlag;
+use crate::deprecated::{ElectionFlags, PodsFlag};
 use crate::diagnosis::NextCommand;
-use crate::health::{AgentMode, Snapshot};
 use crate::kubernetes::{ACCEPT_ANNOTATION, ApiError, ApiResource, ResourcePath};
 use crate::on_call::{parse_timeout, span};
-use crate::operations::membership::elect_leaders;
 use crate::plugin::decisions::restart_order;
 use crate::plugin::decisions::restart_order::ObservedPod;
 use crate::program::{CommandError, Exit};
 use crate::quorum::StopDecision;
 use crate::session::{
-    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, PodSelectionArgs, RESPONSE_TIMEOUT,
-    StepError, with_cluster,
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, PodSelectionArgs, RESPONSE_TIMEOUT, StepError,
+    with_cluster,
 };
 use crate::webhook::outage_warnings;
 use crate::workloads::ClusterPod;
@@ -45,7 +43,8 @@ use crate::{agent_api, session};
 
 Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
 other pods are ready, its agent reports that the node can stop safely, and it could be created again. The next pod follows when the \
-new one is ready and reports a healthy quorum. After Ctrl-C, the command prints how to continue. \
+new one is ready and reports a healthy quorum. The webhook also waits for minReadySeconds of the StatefulSet. \
+Kafka returns the partitions to their preferred leaders within five minutes. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
 
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
@@ -70,9 +69,6 @@ pub(crate) struct KubectlRestartArgs {
     /// Restart the brokers of a rack together, if they have no partition in common and their PodDisruptionBudget allows it
     #[arg(long)]
     parallel_racks: bool,
-    /// At the end, do not make the brokers the leaders of the partitions whose preferred leaders they are
-    #[arg(long)]
-    no_elections: bool,
     /// Also restart attached pods whose agents cannot observe the cluster. Then only the readiness of the other pods is checked
     #[arg(long)]
     accept_unknown: bool,
@@ -80,7 +76,7 @@ pub(crate) struct KubectlRestartArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    orders: OrdersPortArgs,
+    _election_flags: ElectionFlags,
     #[command(flatten)]
     pods_flag: PodsFlag,
 }
@@ -151,23 +147,10 @@ impl RollingRestart<'_> {
                 self.progress.bar.inc(1);
             }
         }
-        if !self.args.no_elections {
-            self.elect_leaders().await?;
-        }
+
+        // No election of the preferred leaders follows, because clients may still have the former address of the last pod.
         let (pods, cluster, time) = (pluralize(all, "pod"), &self.session.cluster, span(begun.elapsed()));
         self.progress.print(&format!("{pods} of {cluster} restarted in {time}"));
-        Ok(())
-    }
-
-    /// A restarted broker leads no partition. Brokers of an interrupted restart are included.
-    async fn elect_leaders(&self) -> Result<(), CommandError> {
-        let is_managed_broker = |one: &Snapshot| one.node.roles.is_broker() && one.agent.mode == AgentMode::Managed;
-        let pods = self.progress.retry_until("the brokers are not known", async || Ok(self.observe_pods().await?));
-        for ObservedPod { pod, status } in pods.await? {
-            if status.as_ref().is_ok_and(is_managed_broker) {
-                elect_leaders(&self.session.orders_port(&pod, self.args.orders.port), &self.progress).await;
-            }
-        }
         Ok(())
     }
 
@@ -272,15 +255,13 @@ impl RollingRestart<'_> {
         if !self.args.selection.with(&self.args.pods_flag).is_empty() {
             command.extend(remaining.iter().map(|pod| format!(" {pod}")));
         }
-        let KubectlRestartArgs { only_pending, parallel_racks, no_elections, accept_unknown, .. } = *self.args;
+        let KubectlRestartArgs { only_pending, parallel_racks, accept_unknown, .. } = *self.args;
         let flags = [
             (only_pending, " --only-pending"),
             (parallel_racks, " --parallel-racks"),
-            (no_elections, " --no-elections"),
             (accept_unknown, " --accept-unknown"),
         ];
         command.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
-        command += &self.args.orders.flag();
         let youngest = || self.session.pods.iter().filter_map(|pod| pod.created_at()).max();
         let began = self.args.created_until.or_else(youngest);
         command.extend(began.map(|began| format!(" --created-until {began}")));

@@ -157,6 +157,11 @@ impl Pod {
         self.status.ready_condition().is_some_and(|ready| ready.status == "True")
     }
 
+    pub fn ready_since(&self) -> Option<Timestamp> {
+        let condition = self.status.ready_condition().filter(|ready| ready.status == "True")?;
+        condition.last_transition_time.as_ref()?.parse().ok()
+    }
+
     /// `None` if the pod is ready, or has no such condition yet.
     pub fn not_ready_since(&self) -> Option<Timestamp> {
         let condition = self.status.ready_condition().filter(|ready| ready.status != "True")?;

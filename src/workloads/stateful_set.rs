@@ -19,6 +19,7 @@ pub struct StatefulSet {
 #[serde(default, rename_all = "camelCase")]
 pub struct StatefulSetSpec {
     pub replicas: u32,
+    pub min_ready_seconds: u32,
     #[serde(deserialize_with = "bounded::name")]
     pub service_name: String,
     ordinals: Ordinals,

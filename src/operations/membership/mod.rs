@@ -22,7 +22,7 @@ pub(crate) use agent::feature_upgrade::execute as upgrade_features;
 pub(crate) use agent::upgrade_check::UpgradeCheck;
 pub(crate) use agent::voter_changes::VoterChanges;
 pub(crate) use commands::drain::{KubectlDrainArgs, run as drain_command};
-pub(crate) use commands::rebalance::{KubectlRebalanceArgs, elect_leaders, run as rebalance_command};
+pub(crate) use commands::rebalance::{KubectlRebalanceArgs, run as rebalance_command};
 pub(crate) use commands::scale::{KubectlScaleArgs, run as scale_command};
 pub(crate) use commands::upgrade::{KubectlUpgradeArgs, run as upgrade_command};
 pub(crate) use doctor::check_unfinished_changes;

@@ -7,6 +7,7 @@
 //! 3. The pod must be able to start again, as far as webhook and agent can tell.
 //! 4. The agent's observation may be half a minute old. So no pod that it depends on may be stopping, have just been
 //!    admitted to stop, or have been replaced since then.
+//! 5. Those pods have been ready for the `minReadySeconds` of the pod's StatefulSet.
 //!
 //! All times are from the steady clock of the webhook.
 
@@ -148,6 +149,20 @@ impl SiblingCheck<'_> {
         let changed_at = metadata.deletion_timestamp.or(metadata.creation_timestamp);
         if changed_at.is_some_and(|changed_at| *observed_at < changed_at + FENCING_DELAY) {
             return self.refuse(&format!("its agent has not observed the cluster since pod {name} was replaced"));
+        }
+        self.check_pause(sibling)
+    }
+
+    /// Clients cache the former address of a new pod, and their records wait if it becomes a leader meanwhile. Kubernetes
+    /// applies `minReadySeconds` neither to evictions nor between StatefulSets.
+    fn check_pause(&self, sibling: &Pod) -> DisruptionResult {
+        let seconds = self.target.stateful_set.as_ref().map_or(0, |set| set.spec.min_ready_seconds);
+        let ends_at = sibling.ready_since().map(|since| SystemTime::from(since) + Duration::from_secs(seconds.into()));
+        if seconds > 0 && ends_at.is_some_and(|end| self.now < end) {
+            return self.refuse(&format!(
+                "pod {} has not been ready for {seconds} s (minReadySeconds)",
+                sibling.metadata.name
+            ));
         }
         Ok(())
     }
