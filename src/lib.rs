@@ -68,7 +68,9 @@
 //! | [`operations::adoption`] | the settings for a running cluster that kraftlet did not configure |
 //! | [`operations::membership`] | the changes that make voters, brokers and features match the settings |
 //! | [`operations::replacement`] | the replacement of a lost machine or disk |
+//! | [`operations::outage`] | the partitions that clients cannot use |
 //! | [`operations::recovery`] | the recovery of a lost quorum |
+//! | [`operations::properties`] | the properties that change without a restart |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
 //! | [`operations::rotation`] | the rotation of a CA on call |
 //!

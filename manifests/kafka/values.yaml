@@ -42,6 +42,8 @@ serviceAccount:
   annotations: {}
   # Whether the containers get a token for the API server. kraftlet does not need that.
   automount: false
+  # Whether a Role lets the agents watch their own settings. Without it, a commit takes up to two minutes to reach them.
+  watchSettings: true
 
 # Requests and limits of kraftlet's init container and sidecar, merged into their defaults: docs/reference/annotations.md.
 agentResources: {}
@@ -67,6 +69,9 @@ storage: 10Gi
 storageClassName: ""
 # Further disks. Kafka uses those in settings.storage.logDirs, as in examples/two-disks.yaml.
 extraVolumeClaimTemplates: []
+
+# How long a pod must have been ready before the next one stops. With 60, clients have learnt its new address: docs/production.md.
+minReadySeconds: 0
 
 nodeSelector: {}
 tolerations: []

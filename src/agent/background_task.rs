@@ -3,7 +3,7 @@
 //! This file does I/O.
 
 use tokio::task::JoinHandle;
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, timeout};
 
 pub(crate) struct BackgroundTask<T> {
     running: Option<JoinHandle<T>>,
@@ -26,6 +26,13 @@ impl<T> BackgroundTask<T> {
     pub(crate) fn start(&mut self, task: JoinHandle<T>) {
         self.started_at = Some(Instant::now());
         self.running = Some(task);
+    }
+
+    /// The result of a task that finishes within `time`, once.
+    pub(crate) async fn result_within(&mut self, time: Duration) -> Option<T> {
+        let result = timeout(time, self.running.as_mut()?).await.ok()?;
+        self.running = None;
+        result.ok()
     }
 
     /// The result of a finished task, once.

@@ -16,7 +16,7 @@ use crate::agent::certificate_stores::CertificateStores;
 use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
-use crate::cluster::{ClientAuth, ClientRights, ReloadSetting, ScaleDownPolicy, ScaleDownRequest};
+use crate::cluster::{ClientAuth, ClientRights, ReloadSetting, ScaleDownPolicy, ScaleDownRequest, WantedProperties};
 use crate::health::Watchdog;
 use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
 use crate::node::{NodeInputs, QuorumClientConfig, peer_tls_client};
@@ -63,6 +63,8 @@ pub(crate) struct NodeState {
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// From the settings loop for the rights loop. `None` if the settings are refused, or have no authorizer.
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
+    /// From the settings loop for the config loop. `None` if the settings are refused.
+    pub properties: watch::Sender<Option<Arc<WantedProperties>>>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
     /// The certificates whose source may have a new CA, from the peer loop for the renewal loops.
@@ -94,6 +96,7 @@ impl NodeState {
             scale_down: watch::Sender::default(),
             scale_down_policy: watch::Sender::default(),
             rights: watch::Sender::default(),
+            properties: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
             doubtful_certificates: watch::Sender::default(),
             own_vitals: Cell::default(),

@@ -10,6 +10,7 @@ mod background_task;
 mod cluster_endpoints;
 mod order_progress;
 mod node_configs;
+mod peer_snapshots;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -20,4 +21,5 @@ pub(crate) use condition_log::ConditionLog;
 pub(crate) use context::{LastVerification, NodeState, SidecarContext, agent_tls_client};
 pub(crate) use node_configs::{config_tool, read_configs};
 pub(crate) use order_progress::{CertificateOrder, OrderProgress, RebalanceOrder};
+pub(crate) use peer_snapshots::peer_snapshots;
 pub(crate) use snapshot_publisher::SnapshotPublisher;

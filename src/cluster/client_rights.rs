@@ -9,10 +9,17 @@ use crate::pki::{Fingerprint, MAX_COMMON_NAME};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientRights {
-    /// Each right with the index of its first entry.
-    pub entries: BTreeMap<ClientRight, usize>,
+    pub entries: BTreeMap<ClientRight, RightEntry>,
     /// Whether the principal of some right is taken from the subject of a certificate.
     pub has_derived_principals: bool,
+}
+
+/// The first entry that has a right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RightEntry {
+    pub index: usize,
+    /// Also if only a later entry with this right has `keepAcls`.
+    pub keeps_acls: bool,
 }
 
 /// Its JSON is stored in Kafka (`src/operations/access/rights_plan.rs`).
@@ -31,6 +38,9 @@ pub enum RightKind {
     Consume,
     Group,
     TransactionalId,
+    Manage,
+    /// Its pattern is always `*`.
+    Observe,
 }
 
 /// The limit of a topic's name (`Topic.MAX_NAME_LENGTH`). Each right has a copy of its principal, so that has it too.
@@ -50,7 +60,8 @@ impl ClientRights {
 
     /// The same for all settings with the same rights.
     pub fn revision(&self) -> Fingerprint {
-        Fingerprint::of(self.entries.keys().map(ClientRight::json).collect::<String>().as_bytes())
+        let texts = self.entries.iter().map(|(right, entry)| right.json() + if entry.keeps_acls { "kept" } else { "" });
+        Fingerprint::of(String::from_iter(texts).as_bytes())
     }
 
     /// The error has a key of the entry, and a message.
@@ -62,11 +73,15 @@ impl ClientRights {
             .principal
             .clone()
             .or_else(|| Some(format!("User:CN={:.MAX_COMMON_NAME$}", entry.fixed_common_name()?)));
+
+        let observed = Vec::from_iter(entry.observe.then(|| "*".to_owned()));
         let lists = [
             ("produce", RightKind::Produce, &entry.produce),
             ("consume", RightKind::Consume, &entry.consume),
             ("groups", RightKind::Group, &entry.groups),
             ("transactionalIds", RightKind::TransactionalId, &entry.transactional_ids),
+            ("manage", RightKind::Manage, &entry.manage),
+            ("observe", RightKind::Observe, &observed),
         ];
         for (key, kind, patterns) in lists {
             for pattern in patterns {
@@ -75,11 +90,19 @@ impl ClientRights {
                     let want = "want one serviceAccount, or a commonName that all its accounts share";
                     return Err((key, format!("the entry has no single principal for its rights; {want}")));
                 };
-                self.entries.entry(ClientRight { principal, kind, pattern: pattern.clone() }).or_insert(index);
+                let right = ClientRight { principal, kind, pattern: pattern.clone() };
+                self.entries.entry(right).or_insert(RightEntry { index, keeps_acls: false }).keeps_acls |=
+                    entry.keep_acls;
                 self.has_derived_principals |= entry.principal.is_none();
             }
         }
         Ok(())
+    }
+}
+
+impl RightKind {
+    pub(crate) fn is_of_topics(self) -> bool {
+        matches!(self, Self::Produce | Self::Consume | Self::Manage | Self::Observe)
     }
 }
 
@@ -100,7 +123,9 @@ fn check_principal(principal: &str) -> Result<(), String> {
     if is_plain(kind) && is_plain(name) && !kind.contains('=') && !is_misspelt && principal.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
-    Err(format!("principal {principal:?}; want one such as User:billing or User:CN=shop, of at most 249 bytes"))
+    Err(format!(
+        "principal {principal:?}; want one such as User:CN=shop, or User:billing for a login, of at most 249 bytes"
+    ))
 }
 
 fn check_pattern(kind: RightKind, pattern: &str) -> Result<(), String> {
@@ -108,8 +133,7 @@ fn check_pattern(kind: RightKind, pattern: &str) -> Result<(), String> {
     if !is_plain(pattern) || name.contains('*') || name.len() > MAX_NAME_BYTES {
         return Err(format!("{pattern:?}; want a name of at most 249 bytes, a prefix followed by *, or \"*\""));
     }
-    let is_topic = matches!(kind, RightKind::Produce | RightKind::Consume);
-    if is_topic && !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_')) {
+    if kind.is_of_topics() && !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_')) {
         return Err(format!("topic {pattern:?}; want letters, digits, '-', '.' and '_', and one topic in each item"));
     }
     Ok(())

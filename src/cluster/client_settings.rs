@@ -43,11 +43,11 @@ pub(crate) struct AllowedClient {
     /// --max-client-lifetime.
     #[serde(default)]
     pub lifetime: Option<String>,
-    /// The principal that gets the rights, such as `User:billing`. An entry without `namespace` and `serviceAccount`
-    /// needs it, and so does one whose subject Kafka maps to another name.
+    /// The principal that gets the rights, such as `User:CN=billing`, or `User:billing` for a login. An entry without
+    /// `namespace` and `serviceAccount` needs it, and so does one whose subject Kafka maps to another name.
     #[serde(default)]
     pub principal: Option<String>,
-    /// The topics that it may create and write to. In all four lists, a name that ends with `*` is a prefix.
+    /// The topics that it may create and write to. In all lists, a name that ends with `*` is a prefix.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub produce: Vec<String>,
@@ -63,6 +63,17 @@ pub(crate) struct AllowedClient {
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub transactional_ids: Vec<String>,
+    /// The topics that it may create, change and delete, and whose records it may delete.
+    #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_PATTERNS))]
+    pub manage: Vec<String>,
+    /// Whether it may see the configuration and the offsets of all brokers, topics and groups, and the ACLs. With this
+    /// alone, it reads no record and changes nothing.
+    #[serde(default)]
+    pub observe: bool,
+    /// Whether the ACLs of these rights stay when a right or the entry is removed, as if they were made by hand.
+    #[serde(default)]
+    pub keep_acls: bool,
 }
 
 /// The keys and indexes below `clients`, and a message.

@@ -1,9 +1,10 @@
 //! Dynamic configs that override lines of `server.properties`, and the commands that end this (KIP-226).
 //!
-//! They are records of the metadata log, so a restart does not remove them. kraftlet only reports them: a person may
-//! have set one on purpose, and a new `min.insync.replicas` clears the eligible leader replicas of all partitions.
+//! They are records of the metadata log, so a restart does not remove them. A person may have set one on purpose, so
+//! it stays until the settings change that key (`src/operations/properties`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use crate::base::reporting::BoundedText;
 use crate::base::{Finding, Reason, Severity};
@@ -106,17 +107,21 @@ impl ConfigComparison<'_> {
             let wanted = config_number(line)?;
             // With eligible leader replicas, Kafka does not remove the value of the cluster (KIP-966).
             let command = if dynamic.source == ConfigSource::Cluster {
-                self.tool.set_min_insync_replicas(wanted)
+                self.tool.set_for_cluster(MIN_INSYNC_REPLICAS, wanted)
             } else {
-                self.delete(dynamic.source, &dynamic.key)
+                self.tool.delete(self.node_id, dynamic.source, &dynamic.key)
             };
             (Reason::MinIsrOverridden, command, config_number(dynamic).is_none_or(|value| value < wanted))
         } else if let Some(listener) = store_listener(&dynamic.key) {
             // A reload by hand sets the same location again, with its password, which Kafka hides.
             let is_other_store = !dynamic.key.ends_with(".password");
-            (Reason::StoreOverridden, self.delete(dynamic.source, &self.store_keys(listener)), is_other_store)
+            (
+                Reason::StoreOverridden,
+                self.tool.delete(self.node_id, dynamic.source, &self.store_keys(listener)),
+                is_other_store,
+            )
         } else {
-            (Reason::PropertyOverridden, self.delete(dynamic.source, &dynamic.key), false)
+            (Reason::PropertyOverridden, self.tool.delete(self.node_id, dynamic.source, &dynamic.key), false)
         };
         let advice = format!("; a restart does not change that. Run in Kafka's container: {command}");
         // A message that is too long must not lose the end of its command.
@@ -131,21 +136,22 @@ impl ConfigComparison<'_> {
         let keys: BTreeSet<&str> = keys.filter(|key| store_listener(key) == Some(listener)).collect();
         Vec::from_iter(keys).join(",")
     }
-
-    fn delete(&self, source: ConfigSource, keys: &str) -> String {
-        let change = format!("--delete-config {keys}");
-        if source == ConfigSource::Cluster {
-            command(&self.tool.to_brokers, "--entity-default", &change)
-        } else {
-            command(&self.tool.to_own_node, &format!("--entity-name {}", self.node_id), &change)
-        }
-    }
 }
 
 impl ConfigTool {
-    /// The command that sets the value of the cluster.
-    pub fn set_min_insync_replicas(&self, value: u64) -> String {
-        command(&self.to_brokers, "--entity-default", &format!("--add-config {MIN_INSYNC_REPLICAS}={value}"))
+    /// The command that sets a value of the cluster.
+    pub fn set_for_cluster(&self, key: &str, value: impl Display) -> String {
+        command(&self.to_brokers, "--entity-default", &format!("--add-config {key}={value}"))
+    }
+
+    /// The command that deletes values of the cluster, or of the node in this pod.
+    pub fn delete(&self, node_id: NodeId, source: ConfigSource, keys: &str) -> String {
+        let change = format!("--delete-config {keys}");
+        if source == ConfigSource::Cluster {
+            command(&self.to_brokers, "--entity-default", &change)
+        } else {
+            command(&self.to_own_node, &format!("--entity-name {node_id}"), &change)
+        }
     }
 }
 
@@ -170,24 +176,45 @@ fn dynamic_value(config: &NodeConfig) -> Option<&ConfigSynonym> {
 
 /// The key, and those of the same duration in larger units, which it overrides. Kafka lists them only as synonyms of the
 /// key in milliseconds (`ConfigHelper.configSynonyms`).
-fn keys_in_all_units(key: &str) -> Vec<String> {
-    match key.strip_suffix(".ms") {
-        Some(stem) => vec![key.to_owned(), format!("{stem}.minutes"), format!("{stem}.hours")],
-        None => vec![key.to_owned()],
+pub fn keys_in_all_units(key: &str) -> Vec<String> {
+    let larger: &[&str] = match key {
+        "log.retention.ms" => &["minutes", "hours"],
+        "log.roll.ms" | "log.roll.jitter.ms" => &["hours"],
+        _ => &[],
+    };
+    let others = larger.iter().map(|unit| format!("{}{unit}", key.trim_end_matches("ms")));
+    [key.to_owned()].into_iter().chain(others).collect()
+}
+
+/// The value of one of [`keys_in_all_units`] as a value of the first. Each negative retention means no limit.
+pub fn in_smallest_unit(key: &str, value: &str) -> String {
+    let value = value.trim();
+    let factor = match key.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => return value.to_owned(),
+    };
+    value.parse().map_or_else(|_| value.to_owned(), |number: i64| number.saturating_mul(factor).max(-1).to_string())
+}
+
+/// Whether Kafka reads both texts as the same number, boolean or list (`ConfigDef.parseType`).
+pub fn is_same_value(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(str::trim);
+    if let (Ok(one), Ok(other)) = (one.parse::<i64>(), other.parse::<i64>()) {
+        return one == other;
     }
+    if let (Ok(one), Ok(other)) = (one.parse::<f64>(), other.parse::<f64>()) {
+        return one.total_cmp(&other).is_eq();
+    }
+    if one.to_lowercase().parse::<bool>().is_ok() {
+        return one.eq_ignore_ascii_case(other);
+    }
+    one.split(',').map(str::trim).eq(other.split(',').map(str::trim))
 }
 
 fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
     let (Some(value), Some(wanted)) = (&dynamic.value, &line.value) else { return false };
-    let in_common_unit = |synonym: &ConfigSynonym| match synonym.key.rsplit('.').next() {
-        Some("hours") => config_number(synonym)?.checked_mul(3_600_000),
-        Some("minutes") => config_number(synonym)?.checked_mul(60_000),
-        _ => config_number(synonym),
-    };
-    match in_common_unit(dynamic).zip(in_common_unit(line)) {
-        Some((value, wanted)) => value == wanted,
-        None => value.split(',').map(str::trim).eq(wanted.split(',').map(str::trim)),
-    }
+    is_same_value(&in_smallest_unit(&dynamic.key, value), &in_smallest_unit(&line.key, wanted))
 }
 
 /// The listener, if this is a key of its keystore or truststore.
@@ -249,13 +276,13 @@ mod tests {
         check(&threads, Some("threads=5"), &["PropertyOverridden --entity-name 7 --delete-config threads"]);
         check(&[config("list", &[(Cluster, "=a, b"), (File, "=a,b")])], Some("list=${file:/a:b}"), &[]);
         let hours = [
-            config("roll.ms", &[(Cluster, "=7200000"), (File, "roll.hours=3")]),
-            config("roll.hours", &[(File, "=3")]),
+            config("log.roll.ms", &[(Cluster, "=7200000"), (File, "log.roll.hours=3")]),
+            config("log.roll.hours", &[(File, "=3")]),
         ];
-        assert_eq!(Vec::from_iter(overridden_keys(&hours)), ["roll.ms", "roll.hours"]);
-        check(&hours, None, &["PropertyOverridden --entity-default --delete-config roll.ms"]);
-        check(&hours, Some("roll.hours=2"), &[]);
-        check(&hours, Some("roll.hours=3"), &["PropertyOverridden --entity-default --delete-config roll.ms"]);
+        assert_eq!(Vec::from_iter(overridden_keys(&hours)), ["log.roll.ms", "log.roll.hours"]);
+        check(&hours, None, &["PropertyOverridden --entity-default --delete-config log.roll.ms"]);
+        check(&hours, Some("log.roll.hours=2"), &[]);
+        check(&hours, Some("log.roll.hours=3"), &["PropertyOverridden --entity-default --delete-config log.roll.ms"]);
         let password = [config("password", &[(Node, ""), (File, "")])];
         check(&password, None, &["PropertyOverridden --entity-name 7 --delete-config password"]);
     }

@@ -26,11 +26,13 @@ mod derived_properties;
 mod kafka_tools;
 mod plugin_clients;
 mod dynamic_configs;
+mod live_properties;
 mod server_properties;
 mod kafka_rules;
 mod property_check;
 mod value_rules;
 mod security_rules;
+mod access_rules;
 mod topology_rules;
 mod property_readers;
 mod node_properties;
@@ -41,6 +43,7 @@ mod image;
 mod pool_size;
 mod change;
 
+pub use access_rules::{broker_lines, ineffective_right};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{
@@ -51,9 +54,11 @@ pub(crate) use change::rules::changed_staged_key;
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
 pub use change::update::SettingsUpdate;
 pub use client_policy::ClientPolicy;
-pub use client_rights::{ClientRight, ClientRights, RightKind};
+pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
-pub use dynamic_configs::{ConfigComparison, ConfigTool, config_number, overridden_keys};
+pub use dynamic_configs::{
+    ConfigComparison, ConfigTool, config_number, in_smallest_unit, is_same_value, keys_in_all_units, overridden_keys,
+};
 pub use identity::{ClusterIdentity, IDENTITY_KEY};
 pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
 pub use image::entry_point::{
@@ -66,6 +71,7 @@ pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use kafka_tools::{TOOL_SCRIPT_FILE, tool_properties, tool_script};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};
+pub use live_properties::{LiveValue, LiveValues, WantedProperties, keys_without_restart, live_lines, live_revision};
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};

@@ -16,7 +16,7 @@ use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::ServerProperties;
 use crate::cluster::template::TemplateError;
 use crate::cluster::{
-    derived_properties, kafka_rules, plugin_clients, principal_mapping, property_readers, security_rules,
+    access_rules, derived_properties, kafka_rules, plugin_clients, principal_mapping, property_readers, security_rules,
     server_properties, topology_rules, value_rules,
 };
 use crate::kafka;
@@ -38,7 +38,8 @@ pub fn node_properties(
     unseen: UnseenInputs,
 ) -> Result<CheckedProperties, TemplateError> {
     let (node, version) = (context.node, cluster.kafka_version);
-    let rights_warning = security_rules::rights_warning(cluster, &user_lines);
+    let access_warnings =
+        if node.pool.roles.is_broker() { access_rules::access_warnings(cluster, &user_lines) } else { Vec::new() };
     let properties = merged_properties(cluster, context, user_lines)?;
     let mut check = PropertyCheck::new(cluster, node.pool.roles, &properties, unseen);
     let mut violations = kafka_rules::rule_violations(&properties.lines, node.pool.roles, version);
@@ -53,7 +54,7 @@ pub fn node_properties(
     security_rules::check_authorizer(&mut check);
     topology_rules::check_replication(&mut check);
     let mut findings = check.findings;
-    findings.extend(rights_warning);
+    findings.extend(access_warnings);
     let violations = principal_mapping::mapping_violations(cluster, node, &properties.lines);
     findings.extend(violations.iter().map(|message| property_refusal(message)));
     findings.extend(topology_rules::settings_findings(cluster, node.namespace.as_deref()));

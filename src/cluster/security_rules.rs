@@ -6,11 +6,9 @@
 use crate::base::{Finding, Reason};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::{ClientAuth, SaslMechanism, SecurityProtocol};
-use crate::cluster::model::Cluster;
 use crate::cluster::principal_mapping::{BUILDER_KEY, RULES_KEY};
 use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warning};
 use crate::cluster::property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
-use crate::cluster::property_line::PropertyLine;
 use crate::cluster::settings::Authorizer;
 use crate::cluster::{principal_mapping, property_keys};
 use crate::kafka::{JaasEntry, JaasError};
@@ -58,24 +56,6 @@ pub(crate) fn check_authorizer(check: &mut PropertyCheck<'_>) {
     if let Some(message) = authorizer_conflict(check.cluster.authorizer, class) {
         check.refuse(AUTHORIZER_KEY, message);
     }
-}
-
-/// Warns about rights that Kafka would not apply to their clients. `user_lines` have increasing precedence.
-pub(crate) fn rights_warning(cluster: &Cluster, user_lines: &[PropertyLine]) -> Option<Finding> {
-    if cluster.authorizer == Authorizer::None && !cluster.rights.entries.is_empty() {
-        let message = "the rights in clients.allow have no effect, and every client may do everything; want no \
-                       `authorizer: none`";
-        return Some(property_warning(Reason::RightsNotInForce, message));
-    }
-    let listener = &cluster.clients.as_ref()?.listener;
-    let is_mapped =
-        principal_mapping::has_rules(user_lines, listener) || principal_mapping::has_own_builder(user_lines, listener);
-    let message = format!(
-        "listener {} may map User:CN=<name> to another principal; want `principal` in each entry of clients.allow that \
-         has rights",
-        listener.name
-    );
-    (is_mapped && cluster.rights.has_derived_principals).then(|| property_warning(Reason::RightsNotInForce, &message))
 }
 
 /// Why this value of `authorizer.class.name` does not fit the setting.

@@ -31,8 +31,8 @@ pub use probe::{
 };
 pub use snapshot::{
     AccessSnapshot, AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind,
-    ChannelSnapshot, ClusterMembers, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, RecentItems, RenewalOutcome,
-    RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
+    ChannelSnapshot, ClusterMembers, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, PropertiesSnapshot,
+    RecentItems, RenewalOutcome, RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
     DocumentError, MAX_BYTES, StopReport, order_to_json, parse_log_ends, parse_order, parse_status, parse_stop,

@@ -87,6 +87,9 @@ pub struct Snapshot {
     /// `None` if the mounted settings are refused, or have no authorizer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rights: Option<RightsSnapshot>,
+    /// `None` if the settings are refused. An attached or an older agent reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub properties: Option<PropertiesSnapshot>,
     pub conditions: Vec<HealthCondition>,
     #[serde(default)]
     pub events: RecentItems<AgentEvent>,
@@ -112,11 +115,27 @@ pub struct AccessSnapshot {
 }
 
 /// The rights of applications in the mounted settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RightsSnapshot {
     pub revision: Fingerprint,
     /// Whether Kafka's ACLs match them. Only the agent of the leader checks that.
+    pub in_force: bool,
+    /// The entries whose removal would delete ACLs that were made by hand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_over: Option<BoundedText>,
+}
+
+/// The properties that change without a restart, as this agent has them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PropertiesSnapshot {
+    pub revision: Fingerprint,
+    /// A hash of each value.
+    pub intents: BTreeMap<String, String>,
+    /// Whether Kafka was started with these values.
+    pub has_current_file: bool,
+    /// Whether Kafka has reported that it uses them.
     pub in_force: bool,
 }
 
@@ -410,6 +429,7 @@ impl Snapshot {
             unfinished: UnfinishedChanges::default(),
             access: None,
             rights: None,
+            properties: None,
             conditions: Vec::new(),
             events: RecentItems::default(),
             orders: RecentItems::default(),

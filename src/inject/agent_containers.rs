@@ -18,9 +18,9 @@ use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_resources, mount};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
-    CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, INIT_CONTAINER,
-    RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER,
-    ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
+    CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONFIG_MAP_VARIABLE, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE,
+    INIT_CONTAINER, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER,
+    SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
 };
 use crate::{cluster, kubernetes, state};
 
@@ -38,13 +38,14 @@ pub(crate) const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
-pub(crate) const DERIVED_VARIABLES: [&str; 10] = [
+pub(crate) const DERIVED_VARIABLES: [&str; 11] = [
     "KRAFTLET_ATTACH",
     "KRAFTLET_FIXED_MOUNTS",
     "KRAFTLET_KAFKA_VERSION",
     "KRAFTLET_SETTINGS",
     "KRAFTLET_STATE",
     "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS",
+    CONFIG_MAP_VARIABLE,
     IMAGE_PROFILE_VARIABLE,
     IMAGE_RELEASE_VARIABLE,
     JMX_EXPORTER_VARIABLE,
@@ -93,8 +94,8 @@ pub(crate) fn volumes(
         let source = json!({"defaultMode": 0o440, "sources": [signer_token()]});
         add(SIGNER_VOLUME, TOKEN_FOLDER, "projected", source);
     }
-    // For CertificateRequests of cert-manager, and for Events of the pod.
-    if uses_cert_manager(cluster) || cluster.agent.events {
+    // For CertificateRequests of cert-manager, for Events of the pod, and to watch the settings.
+    if uses_cert_manager(cluster) || cluster.agent.events || watched_config_map(pod).is_some() {
         let source = json!({"defaultMode": 0o440, "sources": [
             {"serviceAccountToken": {"path": "token", "expirationSeconds": API_TOKEN_SECONDS}},
             {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
@@ -160,6 +161,7 @@ pub(crate) fn init_and_sidecar(
     if run_folder != default_run_folder() {
         env.push(json!({"name": RUN_FOLDER_VARIABLE, "value": run_folder}));
     }
+    env.extend(watched_config_map(kafka.patch.pod).map(|name| json!({"name": CONFIG_MAP_VARIABLE, "value": name})));
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
     make_sidecar(&mut sidecar, cluster.agent.port);
@@ -225,6 +227,11 @@ const ATTACHED_RUN_FOLDER: &str = "/run/kraftlet";
 
 pub fn needs_signer(cluster: &Cluster) -> bool {
     cluster.certificates.values().any(|one| matches!(one.source, ConfiguredSource::Signer(_)))
+}
+
+/// Only the pods of the chart have the permission to watch their settings.
+fn watched_config_map(pod: &Value) -> Option<&str> {
+    annotation(pod, REVISION_ANNOTATION).and(annotation(pod, CLUSTER_ANNOTATION))
 }
 
 fn uses_cert_manager(cluster: &Cluster) -> bool {

@@ -32,8 +32,9 @@ pub struct ChangeReview<'a> {
     findings: Vec<Finding>,
 }
 
-/// These refusals protect running nodes and their data. The settings do not show all that can make such a change safe.
-const OF_RUNNING_CLUSTER: [Reason; 2] = [Reason::ChangeNeedsStages, Reason::LogDirsChanged];
+/// These refusals protect running nodes, their data and their clients. The settings do not show all that can make such a change safe.
+const OF_RUNNING_CLUSTER: [Reason; 3] =
+    [Reason::ChangeNeedsStages, Reason::LogDirsChanged, Reason::OtherClientsAffected];
 
 /// The API server passes on at most 4096 characters of warnings.
 const MAX_WARNINGS: usize = 16;

@@ -17,7 +17,7 @@ pub use formats::checkpoint::{
     BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint,
     encode_bootstrap_checkpoint, encode_first_snapshot,
 };
-pub use formats::config_names::{ConfigLineEffect, config_key, config_line_effect, supported_keys};
+pub use formats::config_names::{ConfigLineEffect, config_key, config_line_effect, dynamic_keys, supported_keys};
 pub use formats::features::{default_levels, feature_levels};
 pub use formats::jaas::{JaasEntry, JaasError};
 pub use formats::log_segment::{LogBatch, contains_batch, encode_recovery_batches, read_batch};
@@ -27,7 +27,7 @@ pub(crate) use formats::properties::MAX_BYTES as MAX_PROPERTIES_BYTES;
 pub use formats::properties::{parse_properties, render_property};
 pub use formats::record_batch::{BatchKind, PREFIX_BYTES, Record, RecordBatch, first_records};
 pub use node_id::NodeId;
-pub use protocol::acls::{Acl, AclOperation, AclResource, AclResourceType};
+pub use protocol::acls::{Acl, AclOperation, AclPermission, AclResource, AclResourceType};
 pub use protocol::config_batches::{ConfigValues, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS, decode_config_values};
 pub use protocol::config_requests::{ConfigResource, ConfigSource, ConfigSynonym, ConfigUpdate};
 pub use protocol::configs::{

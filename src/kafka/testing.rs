@@ -10,5 +10,6 @@ pub(crate) fn config(key: &str, synonyms: &[(ConfigSource, &str)]) -> NodeConfig
         let name = if name.is_empty() { key } else { name };
         ConfigSynonym { key: name.to_owned(), value: value.map(str::to_owned), source: *source }
     });
-    NodeConfig { key: key.to_owned(), synonyms: synonyms.collect() }
+    let synonyms = Vec::from_iter(synonyms);
+    NodeConfig { key: key.to_owned(), value: synonyms.first().and_then(|first| first.value.clone()), synonyms }
 }

@@ -274,17 +274,16 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
     parse_settings_file(settings, &read_settings_file(settings)?)
 }
 
-/// The same for a message that every pod can read, which therefore has no line of the settings.
-pub fn read_cluster_for_status(settings: &Path) -> Result<Cluster, String> {
-    let bytes = read_settings_file(settings).map_err(|failure| failure.message())?;
-    parse_settings_file(settings, &bytes).map_err(|failure| {
-        let problems = cluster::parse_settings(&settings.display().to_string(), &bytes).err();
+/// The error has no line of the settings.
+pub(super) fn parse_for_status(settings: &Path, bytes: &[u8]) -> Result<Cluster, String> {
+    parse_settings_file(settings, bytes).map_err(|failure| {
+        let problems = cluster::parse_settings(&settings.display().to_string(), bytes).err();
         problems.map_or_else(|| failure.message(), |problems| problems.without_snippets())
     })
 }
 
 /// The file in UTF-8. One that cannot be decoded stays as it is, so that the parser reports the position.
-fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
+pub(super) fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
     let bytes = if path == Path::new("-") { cluster::read_standard_input() } else { cluster::read_file(path) };
     let bytes = bytes.map_err(|error| {
         let error = CommandError::invalid_input(error);

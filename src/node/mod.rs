@@ -3,6 +3,7 @@
 mod accepted_settings;
 mod password_file;
 mod inputs;
+mod present_settings;
 mod first_start;
 mod certificates;
 mod engine;
@@ -29,12 +30,13 @@ pub use disk_origin::DiskOrigin;
 pub use engine::{engine_steps, kafka_environment, read_jar};
 pub use first_start::check_first_start;
 pub use inputs::{
-    InputArgs, NodeInputs, PodInputs, read_cluster, read_cluster_for_status, read_for_pod, read_inputs,
-    read_pod_inputs, read_with_settings, read_with_stateful_set, server_properties,
+    InputArgs, NodeInputs, PodInputs, read_cluster, read_for_pod, read_inputs, read_pod_inputs, read_with_settings,
+    read_with_stateful_set, server_properties,
 };
 pub use local_agent::{AttachedAgent, accepted_inputs};
 pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
+pub use present_settings::PresentSettings;
 pub use run_folder::lock;
 pub use start_inputs::read_start_inputs;

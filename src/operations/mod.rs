@@ -17,5 +17,6 @@ pub mod membership;
 pub mod replacement;
 pub mod outage;
 pub mod recovery;
+pub mod properties;
 pub mod access;
 pub mod rotation;

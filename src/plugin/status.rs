@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use crate::base::reporting::BoundedText;
 use crate::on_call;
 use crate::on_call::{AgentResponse, Cell, StatusView};
-use crate::operations::access;
+use crate::operations::{access, properties};
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, SettingsConfigMap, with_api};
@@ -65,11 +65,11 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<Com
             // The exit code is for the selected pods, so missing ones do not count then.
             let missing = if args.selection.is_empty() { Some(session.missing_pods(&pods).await) } else { None };
             let responses = session.fetch_statuses(&pods).await;
-            let shows_rights = args.selection.is_empty() && format == OutputFormat::Table;
-            let rights = if shows_rights { rights_line(&session, &responses).await } else { None };
+            let shows_progress = args.selection.is_empty() && format == OutputFormat::Table;
+            let progress = if shows_progress { settings_progress(&session, &responses).await } else { None };
             let mut output = on_call::show(responses, missing, format);
-            if let Some(line) = rights {
-                on_call::section(&mut output.text, &line);
+            if let Some(lines) = progress {
+                on_call::section(&mut output.text, &lines);
             }
             output
         };
@@ -78,10 +78,14 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<Com
 }
 
 /// `None` also without the permission to read the settings, which the rest of the status does not need.
-async fn rights_line(session: &ClusterSession, responses: &[AgentResponse]) -> Option<String> {
+async fn settings_progress(session: &ClusterSession, responses: &[AgentResponse]) -> Option<String> {
     let stored = SettingsConfigMap::read(session, session.pods.first()?).await.ok()?;
     let snapshots = Vec::from_iter(responses.iter().filter_map(|(_, response)| response.as_ref().ok()));
-    access::rights_progress(&stored.cluster, &snapshots)
+    let lines = [
+        access::rights_progress(&stored.cluster, &snapshots),
+        properties::properties_progress(&stored.cluster, &snapshots),
+    ];
+    lines.into_iter().flatten().reduce(|first, second| first + &second)
 }
 
 fn show_stopped(session: &ClusterSession, format: OutputFormat) -> CommandOutput {

@@ -1,46 +1,69 @@
 //! The loop that compares what Kafka really uses with the settings: dynamic configs that override the file, trust
-//! anchors under which other CAs can issue super users, and clients of plug-ins that do not reload their stores.
+//! anchors under which other CAs can issue super users, and clients of plug-ins that do not reload their stores. It also
+//! applies the properties that need no restart ([`crate::operations::properties`]).
 //!
 //! This file does I/O.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
-use crate::agent::{BackgroundTask, ConditionLog, SidecarContext, config_tool, read_configs};
+use crate::agent::{ConditionLog, SidecarContext, config_tool};
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{HasReason, Reason, Severity, error_chain};
-use crate::certificates::RenewalError;
-use crate::cluster::{ConfigComparison, PropertyLine, UnreloadedClient};
-use crate::kafka::NodeConfig;
-use crate::node::{InputArgs, peer_tls_client};
+use crate::base::{Reason, Severity, error_chain};
+use crate::cluster::{ConfigComparison, UnreloadedClient, WantedProperties};
+use crate::health::PropertiesSnapshot;
+use crate::kafka::{KafkaConnection, NodeConfig};
+use crate::node::peer_tls_client;
+use crate::operations::properties;
+use crate::operations::properties::{PropertyPlan, PropertyPlanner, RoundOutcome};
+use crate::quorum::BrokerStatus;
 use crate::reload::{KafkaStart, ListenerPurpose, NodeListener, StartNote};
-use crate::{certificates, cluster, health, node};
+use crate::{certificates, cluster, health};
 
 /// The state of the loop between two iterations.
 #[derive(Default)]
 struct ConfigWatch {
-    /// The last response. Dynamic configs outlast a restart of Kafka, so it is kept while reads fail.
+    /// The last response, without the agents' own values. Dynamic configs outlast a restart of Kafka, so it is kept while
+    /// reads fail.
     configs: Vec<NodeConfig>,
     read_at: Option<Instant>,
     /// Whether the last read has failed while the node was ready. Otherwise its other conditions have the cause.
     has_failed: bool,
     /// The cause of a second such failure in a row. At the first, Kafka may just have stopped.
     failure: Option<String>,
-    /// The lines of the last valid settings; `None` in attach mode.
-    wanted: Option<Vec<PropertyLine>>,
-    settings_task: BackgroundTask<Option<Vec<PropertyLine>>>,
+    /// It is kept while Kafka has values of the agents. One of them may limit new connections, and then needs its revert.
+    connection: Option<KafkaConnection>,
+    /// From the last valid settings; `None` in attach mode.
+    wanted: Option<Arc<WantedProperties>>,
+    /// When the settings have last changed, or the agent has last written a value.
+    changed_at: Option<Instant>,
+    planner: PropertyPlanner,
+    /// `None` if the last iteration could not plan.
+    plan: Option<PropertyPlan>,
+    obstacles: Vec<String>,
     published: Vec<HealthCondition>,
 }
 
 /// A response has all keys of the node, 32 kB with Kafka 4.4. Dynamic configs change seldom.
 const READ_INTERVAL: Duration = Duration::from_secs(60);
 
-/// As often as the settings loop compares the settings. A Kafka that does not respond is asked again after this time.
+/// A Kafka that does not respond is asked again after this time. So is one whose own values could hide a new one that a
+/// person has set for the cluster.
 const LOOP_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A starting Kafka may have the values of earlier settings. It first applies a retention after 30 s.
+const START_INTERVAL: Duration = Duration::from_secs(2);
+
+/// After a change, the pauses grow from the first time to the second. Only then is a difference reported.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+
+/// Kafka responds from memory.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A harmful override is a warning for this long, so that a planned change of the settings raises no alert.
 const REPAIR_TIME: Duration = Duration::from_hours(1);
@@ -50,52 +73,117 @@ const MAX_OVERRIDES: usize = 16;
 const MAX_OVERRIDDEN_KEYS: usize = 128;
 
 /// Never returns.
-pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
+pub(crate) async fn run(context: Rc<SidecarContext>) {
+    let mut settings = context.state.properties.subscribe();
     let mut watch = ConfigWatch::default();
     loop {
-        if context.inputs.is_some() && watch.settings_task.is_due(Duration::ZERO) {
-            let args = args.clone();
-            // The settings loop reports why settings are refused.
-            let read = move || node::read_inputs(&args).ok().map(|inputs| inputs.server_properties.lines);
-            watch.settings_task.start(spawn_blocking(read));
+        let wanted = settings.borrow_and_update().clone();
+        if wanted.is_some() && wanted != watch.wanted {
+            watch.wanted.clone_from(&wanted);
+            watch.changed_at = Some(Instant::now());
+            watch.read_at = None;
+            watch.plan = None;
         }
+
+        watch.publish_progress(&context, wanted.as_deref());
         if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
-            watch.read(&context).await;
+            watch.observe_and_apply(&context, wanted.as_deref()).await;
+            watch.publish_progress(&context, wanted.as_deref());
         }
-        sleep(LOOP_INTERVAL).await;
-        if let Some(wanted) = watch.settings_task.take_result().await.flatten() {
-            watch.wanted = Some(wanted);
-        }
-        watch.publish(&context, SystemTime::now());
+
+        let pause = watch.pause_while_settling().unwrap_or_else(|| {
+            watch.publish(&context, SystemTime::now());
+            if wanted.is_some() && !is_serving(&context) { START_INTERVAL } else { LOOP_INTERVAL }
+        });
+        let _ = timeout(pause, settings.changed()).await;
     }
 }
 
 impl ConfigWatch {
-    /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one.
-    async fn read(&mut self, context: &SidecarContext) {
+    async fn observe_and_apply(&mut self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
+        self.plan = None;
+        self.obstacles.clear();
+        if let Err(cause) = self.read(context).await {
+            let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
+            return self.record_failure(cause, is_ready);
+        }
+        self.has_failed = false;
+        self.failure = None;
+
+        // A node that does not serve yet may report the configs of an earlier time.
+        if let Some(wanted) = wanted
+            && let Some(connection) = &mut self.connection
+            && is_serving(context)
+        {
+            let plan = self.plan.insert(self.planner.plan(&wanted.live, &self.configs));
+            let RoundOutcome { has_written, obstacles } = properties::run_round(context, connection, plan).await;
+            self.obstacles = obstacles;
+            if has_written {
+                self.changed_at = Some(Instant::now());
+            }
+        }
+        properties::remove_own_values(&mut self.configs, self.plan.as_ref());
+
+        let keys = cluster::overridden_keys(&self.configs).take(MAX_OVERRIDDEN_KEYS).map(BoundedText::new).collect();
+        context.publisher.update(|snapshot| {
+            snapshot.overridden_keys = keys;
+            snapshot.rack = Some(BoundedText::new(rack(&self.configs)));
+        });
+
+        let is_idle = wanted.is_none() || self.plan.as_ref().is_some_and(PropertyPlan::is_idle);
+        self.read_at = is_idle.then(Instant::now);
+        if let Some(connection) = self.connection.take_if(|_| is_idle) {
+            connection.close().await;
+        }
+    }
+
+    /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one. Keeps the connection if
+    /// it can take changes.
+    async fn read(&mut self, context: &SidecarContext) -> Result<(), String> {
+        if let Some(mut kept) = self.connection.take()
+            && let Ok(configs) = read_on(context, &mut kept).await
+        {
+            self.configs = configs;
+            self.connection = Some(kept);
+            return Ok(());
+        }
+
+        let main_purpose =
+            if context.channels.roles.is_broker() { ListenerPurpose::Brokers } else { ListenerPurpose::Controllers };
         let mut listeners: Vec<&NodeListener> = context.channels.listeners.iter().collect();
-        listeners.sort_by_key(|listener| listener.purpose == ListenerPurpose::Clients);
+        listeners
+            .sort_by_key(|listener| (listener.purpose != main_purpose, listener.purpose == ListenerPurpose::Clients));
+
         let mut causes = Vec::new();
         for listener in listeners {
             match read_from(context, listener).await {
-                Ok(configs) => {
-                    let keys = cluster::overridden_keys(&configs).take(MAX_OVERRIDDEN_KEYS);
-                    let keys = keys.map(BoundedText::new).collect();
-                    context.publisher.update(|snapshot| {
-                        snapshot.overridden_keys = keys;
-                        snapshot.rack = Some(BoundedText::new(rack(&configs)));
-                    });
+                Ok((connection, configs)) => {
                     self.configs = configs;
-                    self.read_at = Some(Instant::now());
-                    self.has_failed = false;
-                    self.failure = None;
-                    return;
+                    self.connection = (listener.purpose == main_purpose).then_some(connection);
+                    return Ok(());
                 }
-                Err(error) => causes.push(format!("listener {}: {}", listener.name, error.message)),
+                Err(cause) => causes.push(format!("listener {}: {cause}", listener.name)),
             }
         }
-        let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
-        self.record_failure(causes.join("; "), is_ready);
+        Err(causes.join("; "))
+    }
+
+    /// `None` unless a recent change has yet to take effect.
+    fn pause_while_settling(&self) -> Option<Duration> {
+        let age = self.changed_at?.elapsed();
+        (age < SETTLE_TIME && !self.plan.as_ref()?.is_in_force()).then(|| FIRST_PAUSE.max(age / 2))
+    }
+
+    fn publish_progress(&self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
+        let progress = wanted.map(|wanted| PropertiesSnapshot {
+            revision: wanted.revision,
+            intents: properties::intents(&wanted.live),
+            has_current_file: wanted.has_current_file,
+            in_force: self.plan.as_ref().is_some_and(PropertyPlan::is_in_force),
+        });
+        if context.publisher.latest().properties != progress {
+            context.publisher.update(|snapshot| snapshot.properties = progress);
+        }
     }
 
     fn record_failure(&mut self, cause: String, is_ready: bool) {
@@ -109,6 +197,9 @@ impl ConfigWatch {
 
     fn publish(&mut self, context: &SidecarContext, now: SystemTime) {
         let mut conditions = self.override_conditions(context, now);
+        for obstacle in self.obstacles.iter().take(MAX_OVERRIDES) {
+            conditions.push(HealthCondition::without_deadline(Reason::PropertyNotApplied, obstacle, now));
+        }
         if let Some(cause) = &self.failure {
             let message = format!("it is unknown whether dynamic configs override the properties: {cause}");
             conditions.push(HealthCondition::without_deadline(Reason::DynamicConfigsUnknown, &message, now));
@@ -132,7 +223,7 @@ impl ConfigWatch {
             node_id: context.channels.node_id,
             roles: context.channels.roles,
             configs: &self.configs,
-            wanted: self.wanted.as_deref(),
+            wanted: self.wanted.as_ref().map(|wanted| wanted.lines.as_slice()),
             tool: &config_tool(context),
         };
         let conditions = comparison.overrides().into_iter().take(MAX_OVERRIDES).map(|found| {
@@ -153,11 +244,31 @@ fn rack(configs: &[NodeConfig]) -> &str {
     config.and_then(|config| config.synonyms.first()?.value.as_deref()).unwrap_or_default()
 }
 
-async fn read_from(context: &SidecarContext, listener: &NodeListener) -> Result<Vec<NodeConfig>, RenewalError> {
+pub(super) fn is_serving(context: &SidecarContext) -> bool {
+    let snapshot = context.publisher.latest();
+    match &snapshot.broker {
+        Some(broker) => broker.status == BrokerStatus::Unfenced,
+        None => health::readyz(&snapshot, SystemTime::now()).passes(),
+    }
+}
+
+async fn read_from(
+    context: &SidecarContext,
+    listener: &NodeListener,
+) -> Result<(KafkaConnection, Vec<NodeConfig>), String> {
     let has_tls = listener.security_protocol.has_tls();
-    let client = has_tls.then(|| peer_tls_client(&context.installed_bundle(&listener.name)?)).transpose()?;
-    let response = read_configs(&context.endpoint(listener, client.as_ref()), context.channels.node_id, &[]).await;
-    response.map_err(|error| RenewalError::new(error.reason(), error_chain(&error)))
+    let client = has_tls.then(|| peer_tls_client(&context.installed_bundle(&listener.name)?)).transpose();
+    let endpoint = context.endpoint(listener, client.map_err(|error| error.message)?.as_ref());
+
+    let connection = KafkaConnection::open(&endpoint, Instant::now() + READ_TIMEOUT).await;
+    let mut connection = connection.map_err(|error| error_chain(&error))?;
+    let configs = read_on(context, &mut connection).await?;
+    Ok((connection, configs))
+}
+
+async fn read_on(context: &SidecarContext, connection: &mut KafkaConnection) -> Result<Vec<NodeConfig>, String> {
+    connection.deadline = Instant::now() + READ_TIMEOUT;
+    connection.node_configs(context.channels.node_id, &[]).await.map_err(|error| error_chain(&error))
 }
 
 fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {

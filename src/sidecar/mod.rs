@@ -7,6 +7,7 @@
 //! This file does I/O.
 
 mod config_loop;
+mod settings_watch;
 mod settings_loop;
 mod events_loop;
 mod start_warnings;
@@ -155,7 +156,7 @@ async fn run_loops(
     loops.spawn_local(dispatch::dispatch(Rc::clone(&context), received_orders, renewal_loops, rebalance_orders));
     loops.spawn_local(channel_loop::run(Rc::clone(&context)));
     loops.spawn_local(membership::run_broker_loop(Rc::clone(&context), received_rebalances));
-    loops.spawn_local(config_loop::run(Rc::clone(&context), inputs.clone()));
+    loops.spawn_local(config_loop::run(Rc::clone(&context)));
     loops.spawn_local(access::run_loop(Rc::clone(&context), inputs.settings.clone(), received_access_requests));
     loops.spawn_local(access::run_rights_loop(Rc::clone(&context)));
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));

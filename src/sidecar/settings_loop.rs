@@ -1,6 +1,6 @@
-//! The loop that compares the mounted settings with the properties that Kafka was started with.
+//! The loop that compares the present settings with the properties that Kafka was started with.
 //!
-//! The kubelet updates a changed ConfigMap in the pod within a minute or two; Kafka keeps the properties it was
+//! It passes rights and properties to the loops that apply them. Kafka keeps most of the properties that it was
 //! started with. A pending restart is shown in the status and is no condition. Settings and mounted
 //! certificates that `init` would refuse are a condition at once: the pod runs, but cannot start again.
 //!
@@ -14,18 +14,21 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::sync::{Notify, watch};
+use tokio::task::{spawn_blocking, spawn_local};
+use tokio::time::timeout;
 
 use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{
-    Authorizer, ClientRights, Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, property_differences,
+    Authorizer, ClientRights, Cluster, PoolSize, PropertyLine, QuorumVoters, ScaleDownPolicy, WantedProperties,
+    property_differences,
 };
-use crate::node::{InputArgs, NodeInputs};
+use crate::node::{InputArgs, NodeInputs, PresentSettings};
 use crate::operations::recovery;
 use crate::quorum::QuorumEvaluation;
+use crate::sidecar::{config_loop, settings_watch};
 use crate::{cluster, kafka, node};
 
 /// The kubelet syncs once a minute. A comparison reads a few small files and takes a millisecond.
@@ -43,12 +46,24 @@ type ChangedKeys = Option<Vec<BoundedText>>;
 /// In both results, an error is the reason why the settings are refused.
 #[derive(Clone)]
 struct SettingsComparison {
+    /// For the next comparison.
+    reader: PresentSettings,
     present: Result<Cluster, String>,
     changed_keys: Result<ChangedKeys, String>,
+    lines: Vec<PropertyLine>,
     /// Why `init` would refuse the mounted certificates.
     certificate_refusals: Vec<String>,
     /// Why `init` would refuse the mounted record of a recovery, or its absence.
     record_refusal: Option<ReportedError>,
+}
+
+/// What the loop has last passed on.
+#[derive(Default)]
+struct PublishedSettings {
+    comparison: Option<Result<ChangedKeys, String>>,
+    certificate_refusals: Vec<String>,
+    record_refusal: Option<ReportedError>,
+    pool_size: PoolSize,
 }
 
 /// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
@@ -56,7 +71,7 @@ struct SettingsComparison {
 pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
     let Some(started_with) = &context.inputs else { return };
     context.state.controllers.send_replace(Rc::new(context.controllers().without_settings()));
-    let present = node::read_cluster_for_status(&args.settings);
+    let present = PresentSettings::new(&args.settings, &started_with.run_folder).read();
     let present = present.map(|cluster| with_present_size(context, cluster, &mut PoolSize::default()));
     // The loop reports why settings are refused.
     let _ = update_nodes(context, started_with, present);
@@ -66,62 +81,97 @@ pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
 pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
+    let mut reader = PresentSettings::new(&args.settings, &inputs.run_folder);
+    let changes = Rc::new(Notify::new());
+    let mut watch_task = BackgroundTask::default();
+    watch_task.start(spawn_local(settings_watch::run(reader.clone(), Rc::clone(&changes))));
+
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
-    let (mut published, mut repeated, mut pool_size) = (None, None, PoolSize::default());
-    let mut published_refusals = Vec::new();
-    let mut published_record_refusal = None;
+    let mut published = PublishedSettings::default();
+    let mut repeated = None;
+    let mut interval = COMPARE_INTERVAL;
     loop {
         heartbeat.record(Instant::now());
-        if let Some(result) = comparison_task.take_result().await.or(repeated.take()) {
+        if comparison_task.is_due(interval) {
+            let reader = reader.clone();
+            let args = args.clone();
+            let started_with = inputs.cluster.clone();
+            let run_folder = inputs.run_folder.clone();
+            comparison_task.start(spawn_blocking(move || compare(reader, &args, &started_with, &run_folder)));
+            interval = COMPARE_INTERVAL;
+        }
+
+        if let Some(result) = comparison_task.result_within(LOOP_INTERVAL).await.or(repeated.take()) {
             // The nodes of such a pool change without the settings.
             if result.present.as_ref().is_ok_and(|cluster| cluster.scalable_pool().is_some()) {
                 repeated = Some(result.clone());
             }
-            let SettingsComparison { present, changed_keys, certificate_refusals, record_refusal } = result;
-            if published_record_refusal != record_refusal {
-                publish_record_refusal(&context, record_refusal.as_ref());
-                published_record_refusal = record_refusal;
-            }
-            if published_refusals != certificate_refusals {
-                publish_certificate_refusals(&context, &certificate_refusals, published_refusals.is_empty());
-                published_refusals = certificate_refusals;
-            }
-            let present = present.map(|cluster| with_present_size(&context, cluster, &mut pool_size));
-            let rights = present.as_ref().ok().and_then(effective_rights);
-            let comparison = update_nodes(&context, inputs, present).and(changed_keys);
-            let rights = if comparison.is_ok() { rights } else { None };
-            if *context.state.rights.borrow() != rights {
-                context.state.rights.send_replace(rights);
-            }
-            let comparison = comparison.map(|keys| keys.map(|keys| without_overridden(&context, keys)));
-            if published.as_ref() != Some(&comparison) {
-                publish(&context, comparison.clone());
-                published = Some(comparison);
-            }
+            reader = result.reader.clone();
+            published.update(&context, inputs, result);
         }
-        if comparison_task.is_due(COMPARE_INTERVAL) {
-            let args = args.clone();
-            let started_with = inputs.cluster.clone();
-            let run_folder = inputs.run_folder.clone();
-            comparison_task.start(spawn_blocking(move || compare(&args, &started_with, &run_folder)));
+
+        if timeout(LOOP_INTERVAL, changes.notified()).await.is_ok() {
+            interval = Duration::ZERO;
         }
-        sleep(LOOP_INTERVAL).await;
     }
 }
 
-fn compare(args: &InputArgs, started_with: &Cluster, run_folder: &Path) -> SettingsComparison {
-    let present = node::read_cluster_for_status(&args.settings);
+impl PublishedSettings {
+    fn update(&mut self, context: &SidecarContext, started_with: &NodeInputs, result: SettingsComparison) {
+        let SettingsComparison { present, changed_keys, lines, certificate_refusals, record_refusal, .. } = result;
+        if self.record_refusal != record_refusal {
+            publish_record_refusal(context, record_refusal.as_ref());
+            self.record_refusal = record_refusal;
+        }
+        if self.certificate_refusals != certificate_refusals {
+            publish_certificate_refusals(context, &certificate_refusals, self.certificate_refusals.is_empty());
+            self.certificate_refusals = certificate_refusals;
+        }
+
+        let present = present.map(|cluster| with_present_size(context, cluster, &mut self.pool_size));
+        let comparison = update_nodes(context, started_with, present.clone()).and(changed_keys);
+        let comparison = comparison.map(|keys| keys.map(|keys| needing_restart(context, started_with, &lines, keys)));
+
+        let accepted = if comparison.is_ok() { present.ok() } else { None };
+        send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
+        let NodeInputs { cluster, node, server_properties, .. } = started_with;
+        let properties = accepted
+            .map(|present| WantedProperties::new(cluster, node.pool.roles, &server_properties.lines, &present, lines));
+        send_if_changed(&context.state.properties, properties.map(Arc::new));
+
+        if self.comparison.as_ref() != Some(&comparison) {
+            publish(context, comparison.clone());
+            self.comparison = Some(comparison);
+        }
+    }
+}
+
+fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    if *sender.borrow() != value {
+        sender.send_replace(value);
+    }
+}
+
+fn compare(
+    mut reader: PresentSettings,
+    args: &InputArgs,
+    started_with: &Cluster,
+    run_folder: &Path,
+) -> SettingsComparison {
+    let present = reader.read();
     let of_pod = present.clone().and_then(|cluster| node::read_for_pod(cluster, args).map_err(|one| one.message()));
     let certificate_refusals = match &of_pod {
         Ok(inputs) => node::certificate_refusals(inputs, started_with, SystemTime::now()),
         Err(_) => Vec::new(),
     };
     let record_refusal = of_pod.as_ref().ok().and_then(|inputs| recovery::record_refusal(inputs, &args.settings));
+
+    let lines = of_pod.as_ref().map(|inputs| inputs.server_properties.lines.clone()).unwrap_or_default();
     let changed_keys = of_pod.and_then(|inputs| {
         check_storage(&inputs, started_with)?;
         Ok(changed_keys(&inputs, run_folder))
     });
-    SettingsComparison { present, changed_keys, certificate_refusals, record_refusal }
+    SettingsComparison { reader, present, changed_keys, lines, certificate_refusals, record_refusal }
 }
 
 /// Checks the log directories against changed settings. That reads the metadata log, so it is done only after a change
@@ -138,10 +188,28 @@ fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), Str
     if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
 }
 
-/// The config loop reports the keys for which Kafka uses a dynamic config.
-fn without_overridden(context: &SidecarContext, mut keys: Vec<BoundedText>) -> Vec<BoundedText> {
+/// Leaves out the keys for which Kafka uses a person's dynamic config, and those that the config loop applies.
+fn needing_restart(
+    context: &SidecarContext,
+    started_with: &NodeInputs,
+    lines: &[PropertyLine],
+    mut keys: Vec<BoundedText>,
+) -> Vec<BoundedText> {
     let snapshot = context.publisher.latest();
     keys.retain(|key| !snapshot.is_overridden(key.as_str()));
+
+    // A Kafka that does not start may need the new file.
+    let is_blocked = snapshot.conditions.iter().any(|condition| condition.reason == Reason::PropertyNotApplied);
+    let is_starting = snapshot.properties.is_none();
+    if keys.is_empty() || is_blocked || !(is_starting || config_loop::is_serving(context)) {
+        return keys;
+    }
+
+    for live in cluster::keys_without_restart(started_with.cluster.kafka_version, started_with.node.pool.roles) {
+        if !lines.iter().any(|line| line.key == live && line.value.contains("${")) {
+            keys.retain(|key| key.as_str() != live);
+        }
+    }
     keys
 }
 
@@ -324,5 +392,21 @@ mod tests {
             let is_accepted = update_nodes(&context, &started_with, present).is_ok();
             assert_eq!((is_accepted, context.controllers().wanted_voters().len()), (want > 0, want), "{name}");
         }
+    }
+
+    #[test]
+    fn copy_of_the_api_server_counts_until_it_is_old() {
+        let folder = tempfile::tempdir().unwrap();
+        let pool = |replicas| format!("{{statefulSet: kafka, roles: [broker, controller], replicas: {replicas}}}");
+        let args = input_args(folder.path(), "kafka-0", &settings_text(&pool(3), ""));
+        let mut settings = PresentSettings::new(&args.settings, folder.path());
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 3);
+
+        std::fs::write(&settings.copy, settings_text(&pool(5), "")).unwrap();
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 5);
+
+        let long_ago = SystemTime::now() - Duration::from_mins(4);
+        std::fs::File::open(&settings.copy).unwrap().set_modified(long_ago).unwrap();
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 3);
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use kraftlet::base::{NamedEnum, Reason};
-use kraftlet::cluster::CHANGE_RULES;
+use kraftlet::cluster::{CHANGE_RULES, ProcessRoles};
 use kraftlet::deprecated::{
     DOCTOR_KEYS, METRICS, OLD_RENEW_KEY, ORDER_KEYS, PRESTOP_HEADER_VALUE, REASONS, RENEW_KEY, RenamedKey,
     RenamedMetric, STATUS_KEYS, STOP_KEYS,
@@ -74,6 +74,26 @@ fn chart_has_the_restarts_of_the_reference() {
     let lines = BTreeSet::from_iter(keys.map(|key| format!("- {}\n", key.replace("[]", ""))));
     assert!(lines.iter().all(|line| line.matches('.').count() <= 1), "the chart's template follows only two levels");
     check_file("manifests/kafka/settings-without-restart.yaml", &(head + &String::from_iter(lines)));
+}
+
+#[test]
+fn chart_has_the_live_properties_of_the_reference() {
+    let mut text = format!(
+        "# Generated from the code: {UPDATE}=1 cargo test reference\n\
+         # The first release of Kafka in which a change of a property restarts no broker, and no dedicated controller.\n"
+    );
+    let mut first_releases = BTreeMap::<String, BTreeMap<&str, &str>>::new();
+    for release in ["3.7", "3.8", "3.9", "4.0", "4.1", "4.2", "4.3", "4.4"] {
+        for (role, roles) in [("broker", ProcessRoles::Broker), ("controller", ProcessRoles::Controller)] {
+            for key in kraftlet::cluster::keys_without_restart(release.parse().unwrap(), roles) {
+                first_releases.entry(key).or_default().entry(role).or_insert(release);
+            }
+        }
+    }
+    for (key, first) in first_releases {
+        text += &format!("{key}: {{broker: {:?}, controller: {:?}}}\n", first["broker"], first["controller"]);
+    }
+    check_file("manifests/kafka/properties-without-restart.yaml", &text);
 }
 
 /// The values of the chart have the settings, without those that the chart sets.

@@ -37,11 +37,14 @@ fn run(mut arguments: GoldenArguments) -> Result<()> {
     let testbed = Testbed::new(folder.path().to_owned(), training::train)?;
     if arguments.releases.is_empty() {
         let mut defined = Vec::new();
+        let mut dynamic = Vec::new();
         for release in config_names::RELEASES {
             let jars = release::jars(&testbed.cache, release, folder.path())?;
             defined.push((release, config_names::defined_by(&jars)?));
+            dynamic.push((release, config_names::dynamic_in(&jars)?));
         }
         fs::write(config_names::file(), config_names::table(&defined))?;
+        fs::write(config_names::file().with_file_name("dynamic_keys.tsv"), config_names::table(&dynamic))?;
         arguments.releases = RELEASES.map(str::to_owned).into();
     }
     for release in arguments.releases {

@@ -35,6 +35,10 @@ fn compare(context: &CaseContext<'_>, release: &str) -> Result<()> {
 
 fn compare_names(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let jars = release::jars(&context.testbed.cache, release, &context.folder)?;
+    let dynamic = config_names::dynamic_in(&jars)?;
+    let is_equal = kraftlet::kafka::dynamic_keys(release.parse()?).eq(&dynamic);
+    context.verify_observed("dynamic_keys.tsv has the keys that can change", is_equal, dynamic.join(" "))?;
+
     let defined = config_names::defined_by(&jars)?;
     let differences = config_names::differences(release, &defined)?;
     let claim = format!("config_names.tsv has the {} configuration names of Kafka {release}", defined.len());

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use kraftlet::kafka::AclPermission;
 use serde_json::Value;
 
 use crate::cluster::TestCluster;
@@ -152,7 +153,7 @@ fn acls_of(cluster: &TestCluster, beginning: &str) -> Result<BTreeSet<String>> {
     let node = cluster.node(POD)?;
     KraftletClient::read(&node.store_folder())?.query(&node.listener_at(9092)?, async |kafka| {
         let mut found = BTreeSet::new();
-        let read = kafka.read_acls(None, |acl| {
+        let read = kafka.read_acls(None, AclPermission::Allow, |acl| {
             if acl.principal.starts_with(beginning) {
                 found.insert(format!("{:?} {:?}", acl.resource, acl.operation));
             }

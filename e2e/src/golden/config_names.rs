@@ -1,4 +1,5 @@
 //! `src/kafka/formats/config_names.tsv`: names, types and valid values of the broker configuration in each release.
+//! `dynamic_keys.tsv` beside it has the keys that Kafka can change while it runs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,9 +21,17 @@ pub fn file() -> PathBuf {
 
 /// The definitions in the release with these jars. Each line has name, type and valid values.
 pub fn defined_by(jars: &Path) -> Result<Vec<String>> {
+    printed_by("ConfigNames", jars)
+}
+
+pub fn dynamic_in(jars: &Path) -> Result<Vec<String>> {
+    printed_by("DynamicKeys", jars)
+}
+
+fn printed_by(class: &str, jars: &Path) -> Result<Vec<String>> {
     let mut java = Command::new("java");
     java.args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", &format!("{}/*", jars.display())]);
-    java.arg(repository().join("e2e/java/src/ConfigNames.java"));
+    java.arg(repository().join(format!("e2e/java/src/{class}.java")));
     Ok(output_of(&mut java)?.lines().map(str::to_owned).collect())
 }
 

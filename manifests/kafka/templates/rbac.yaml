@@ -1,11 +1,12 @@
-{{- /* The service account has permissions only if the settings need them. */ -}}
+{{- /* The service account may watch its own settings. It has other permissions only if the settings need them. */ -}}
 {{- $settings := include "kraftlet.kafka.settings" . | fromJson }}
 {{- $writesEvents := dig "agent" "events" false $settings }}
 {{- $usesCertManager := false }}
 {{- range $settings.certificates }}
   {{- if .source.certManager }}{{ $usesCertManager = true }}{{ end }}
 {{- end }}
-{{- if or $usesCertManager $writesEvents }}
+{{- $watchesSettings := ne (toString (.Values.serviceAccount).watchSettings) "false" }}
+{{- if or $watchesSettings $usesCertManager $writesEvents }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -25,6 +26,12 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create]
+{{- end }}
+{{- if $watchesSettings }}
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [{{ include "kraftlet.kafka.configMap" . | quote }}]
+  verbs: [list, watch]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -31,6 +31,9 @@ spec:
   serviceName: {{ $name | quote }}
   replicas: {{ if $.Values.stopped }}0{{ else }}{{ .replicas }}{{ end }}
   podManagementPolicy: Parallel
+  {{- with .minReadySeconds }}
+  minReadySeconds: {{ int . }}
+  {{- end }}
   selector:
     matchLabels:
       app: {{ $name | quote }}

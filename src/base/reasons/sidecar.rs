@@ -140,6 +140,16 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// `kubectl kraftlet restart --only-pending`
     PodTemplateOutdated,
 
+    /// The agent has changed properties while Kafka runs.
+    ///
+    /// Nothing.
+    PropertiesChanged,
+
+    /// A property that needs no restart has changed in the settings, and Kafka does not use the new value.
+    ///
+    /// Follow the message. See [Changes without a restart](kafka-configuration.md#changes-without-a-restart).
+    PropertyNotApplied,
+
     /// A dynamic config overrides a line of `server.properties` with another value.
     ///
     /// See [Dynamic configs](kafka-configuration.md#dynamic-configs).

@@ -4,6 +4,7 @@ pub(super) mod update;
 pub(super) mod members;
 mod connections;
 mod credentials;
+mod access;
 mod disks;
 mod notices;
 pub(super) mod rules;

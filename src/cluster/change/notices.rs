@@ -6,7 +6,6 @@ use crate::base::{Finding, Reason};
 use crate::cluster::change::update::{SettingsUpdate, changed_keys, needs_care, without_effect};
 use crate::cluster::model::Cluster;
 use crate::cluster::principal_mapping::BUILDER_KEY;
-use crate::kafka::MIN_INSYNC_REPLICAS;
 
 /// Kafka creates its internal topics once, with the values of that time (`AutoTopicCreationManager`).
 const INTERNAL_TOPICS: [&str; 3] = ["offsets.topic.", "transaction.state.log.", "share.coordinator.state.topic."];
@@ -25,12 +24,6 @@ pub(super) fn properties(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>)
 }
 
 fn property_notice(cluster: &Cluster, group: &str, key: &str) -> Option<Finding> {
-    if key == MIN_INSYNC_REPLICAS && cluster.kafka_version.is_at_least(4, 1) {
-        return Some(without_effect(&format!(
-            "properties.{group}: {key} has no effect from metadata.version 4.1 on, because Kafka keeps its first value; \
-             run the command that kubectl kraftlet status then shows"
-        )));
-    }
     if INTERNAL_TOPICS.iter().filter_map(|topic| key.strip_prefix(topic)).any(|rest| CREATION_KEYS.contains(&rest)) {
         return Some(without_effect(&format!(
             "properties.{group}: {key} has no effect once Kafka has created that topic; its replicas and configs \

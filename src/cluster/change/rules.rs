@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::base::{Finding, named_enum};
 use crate::cluster::change::update::SettingsUpdate;
-use crate::cluster::change::{connections, credentials, disks, members, notices};
+use crate::cluster::change::{access, connections, credentials, disks, members, notices};
 
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeRule {
@@ -39,13 +39,14 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["clients"],
         kind: ChangeKind::AtOnce,
-        note: "The signer applies it to the next request. The ACLs follow when the mounts of the controllers have it.",
-        check: None,
+        note: "The signer applies it to the next request. The ACLs follow when most controllers have it. You must \
+               accept a change that [affects other clients](rules.md#rights-of-applications).",
+        check: Some(access::other_clients),
     },
     ChangeRule {
         keys: &["membership", "pools[].maxReplicas"],
         kind: ChangeKind::AtOnce,
-        note: "The agents apply it when the kubelet has updated the file.",
+        note: "The agents apply it.",
         check: None,
     },
     ChangeRule {
@@ -77,7 +78,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["properties"],
         kind: ChangeKind::Restart,
-        note: "Kafka keeps its first [`min.insync.replicas`](kafka-configuration.md#mininsyncreplicas), and the \
+        note: "[Some change at once](kafka-configuration.md#changes-without-a-restart). Kafka keeps the \
                values with which it has created its internal topics. Old and new nodes must accept each other's \
                passwords and ciphers.",
         check: Some(notices::properties),

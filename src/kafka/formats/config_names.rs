@@ -3,7 +3,7 @@
 //! Kafka ignores a key that it does not define, because a plug-in may read it. A misspelt key therefore has no
 //! effect and causes no error. A value of the wrong type, or out of range, keeps Kafka from starting.
 //!
-//! `config_names.tsv` is generated from the ConfigDef of each release: `cargo run -p kraftlet-e2e --bin golden`.
+//! `config_names.tsv` and `dynamic_keys.tsv` are generated from each release: `cargo run -p kraftlet-e2e --bin golden`.
 
 use crate::kafka::version::KafkaVersion;
 
@@ -49,6 +49,9 @@ pub struct ConfigKey {
 }
 
 const TABLE: &str = include_str!("config_names.tsv");
+
+/// The keys with the update mode `cluster-wide` (`DynamicBrokerConfig`), each with `since` and `until` as in [`ConfigKey`].
+const DYNAMIC_TABLE: &str = include_str!("dynamic_keys.tsv");
 
 /// The keys that only ProducerConfig, ConsumerConfig or LogConfig of Kafka 4.4 define, each with the fields of
 /// [`ConfigLineEffect::Misplaced`]. Those with which a plug-in may connect, such as `bootstrap.servers`, are left out.
@@ -119,6 +122,17 @@ pub fn supported_keys(version: KafkaVersion) -> impl Iterator<Item = ConfigKey> 
     TABLE.lines().map(parse_definition).filter(move |key| key.is_defined_in(version))
 }
 
+/// The keys that Kafka can change while it runs, both for one node and for the cluster.
+pub fn dynamic_keys(version: KafkaVersion) -> impl Iterator<Item = &'static str> {
+    DYNAMIC_TABLE.lines().filter_map(move |line| {
+        let mut cells = line.split('\t');
+        let name = cells.next()?;
+        let since = cells.next().unwrap_or_default();
+        let until = cells.next().unwrap_or_default();
+        is_between(version, since, until).then_some(name)
+    })
+}
+
 /// The definition of a key, which may have the prefix of a listener and that of a SASL mechanism.
 pub fn config_key(version: KafkaVersion, key: &str) -> Option<ConfigKey> {
     let defined = |name| definitions(name).find(|key| key.is_defined_in(version));
@@ -130,8 +144,12 @@ pub fn config_key(version: KafkaVersion, key: &str) -> Option<ConfigKey> {
 
 impl ConfigKey {
     fn is_defined_in(&self, version: KafkaVersion) -> bool {
-        (self.since.is_empty() || is_at_least(version, self.since)) && !is_at_least(version, self.until)
+        is_between(version, self.since, self.until)
     }
+}
+
+fn is_between(version: KafkaVersion, since: &str, until: &str) -> bool {
+    (since.is_empty() || is_at_least(version, since)) && !is_at_least(version, until)
 }
 
 fn effect_of_name(version: KafkaVersion, name: &str, value: &str) -> ConfigLineEffect {

@@ -5,7 +5,7 @@
 use crate::kafka::protocol::requests::{ResponseError, check_error_code};
 use crate::kafka::wire::{WireReader, WireWriter};
 
-/// An ACL that allows an operation from any host.
+/// An ACL for an operation from any host. Those that are written allow it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl<'a> {
     pub principal: &'a str,
@@ -28,6 +28,13 @@ pub struct AclResourceType(i8);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AclOperation(i8);
 
+/// The codes of `AclPermissionType`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AclPermission {
+    Deny = 2,
+    Allow = 3,
+}
+
 /// The controller writes at most 10,000 records for a request (`MAX_RECORDS_PER_USER_OP`).
 pub(crate) const CREATIONS_PER_REQUEST: usize = 1000;
 
@@ -41,32 +48,35 @@ const ANY: i8 = 1;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 
-/// `AclPermissionType.ALLOW`.
-const ALLOW: i8 = 3;
-
 const ANY_HOST: &str = "*";
 
 impl AclResourceType {
     pub const TOPIC: Self = Self(2);
     pub const GROUP: Self = Self(3);
+    pub const CLUSTER: Self = Self(4);
     pub const TRANSACTIONAL_ID: Self = Self(5);
 }
 
 impl AclOperation {
+    pub const ALL: Self = Self(2);
     pub const READ: Self = Self(3);
     pub const WRITE: Self = Self(4);
     pub const CREATE: Self = Self(5);
+    pub const DELETE: Self = Self(6);
+    pub const ALTER: Self = Self(7);
     pub const DESCRIBE: Self = Self(8);
+    pub const DESCRIBE_CONFIGS: Self = Self(10);
+    pub const ALTER_CONFIGS: Self = Self(11);
 }
 
 /// Without a resource, the ACLs of all resources are requested.
-pub(crate) fn encode_describe_acls(resource: Option<AclResource<'_>>) -> WireWriter {
+pub(crate) fn encode_describe_acls(resource: Option<AclResource<'_>>, permission: AclPermission) -> WireWriter {
     let mut body = WireWriter::new();
     match resource {
         Some(resource) => write_resource(&mut body, resource),
         None => body.i8(ANY).null().i8(ANY),
     };
-    body.null().compact_string(ANY_HOST).i8(ANY).i8(ALLOW).end_body()
+    body.null().compact_string(ANY_HOST).i8(ANY).i8(permission as i8).end_body()
 }
 
 pub(crate) fn decode_describe_acls(
@@ -88,7 +98,8 @@ pub(crate) fn encode_acls(acls: &[Acl<'_>]) -> WireWriter {
     body.compact_length(acls.len());
     for acl in acls {
         write_resource(&mut body, acl.resource);
-        body.compact_string(acl.principal).compact_string(ANY_HOST).i8(acl.operation.0).i8(ALLOW).no_tagged_fields();
+        body.compact_string(acl.principal).compact_string(ANY_HOST).i8(acl.operation.0);
+        body.i8(AclPermission::Allow as i8).no_tagged_fields();
     }
     body.end_body()
 }

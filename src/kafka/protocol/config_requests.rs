@@ -16,6 +16,8 @@ pub enum ConfigResource<'a> {
     Topic(&'a str),
     /// With any role. Only that node and the active controller accept a change.
     Node(NodeId),
+    /// The defaults of all nodes.
+    Cluster,
 }
 
 /// New values for one topic or broker. A key without a value is deleted.
@@ -83,6 +85,7 @@ impl ResourceResult<'_> {
         match resource {
             ConfigResource::Topic(name) => self.resource_type == TOPIC && self.name == name,
             ConfigResource::Node(node_id) => self.resource_type == BROKER && self.name == node_id.to_string(),
+            ConfigResource::Cluster => self.resource_type == BROKER && self.name.is_empty(),
         }
     }
 
@@ -155,6 +158,7 @@ fn write_resource<'w>(body: &'w mut WireWriter, resource: ConfigResource<'_>) ->
     match resource {
         ConfigResource::Topic(name) => body.i8(TOPIC).compact_string(name),
         ConfigResource::Node(node_id) => body.i8(BROKER).compact_string(&node_id.to_string()),
+        ConfigResource::Cluster => body.i8(BROKER).compact_string(""),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::kafka::formats::metadata_records::InitialVoter;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::access::KafkaPrincipal;
-use crate::kafka::protocol::acls::{Acl, AclResource};
+use crate::kafka::protocol::acls::{Acl, AclPermission, AclResource};
 use crate::kafka::protocol::config_batches::ConfigValues;
 use crate::kafka::protocol::config_requests::{ConfigResource, ConfigUpdate, Synonyms, encode_alter, encode_describe};
 use crate::kafka::protocol::connection_error::ConnectionError;
@@ -422,10 +422,11 @@ impl KafkaConnection {
     pub async fn read_acls(
         &mut self,
         resource: Option<AclResource<'_>>,
+        permission: AclPermission,
         take: impl FnMut(Acl<'_>),
     ) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::DESCRIBE_ACLS).await?;
-        let request = acls::encode_describe_acls(resource);
+        let request = acls::encode_describe_acls(resource, permission);
         self.send_request(api, request, |reader| acls::decode_describe_acls(reader, take)).await
     }
 

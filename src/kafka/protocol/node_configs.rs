@@ -9,6 +9,8 @@ use crate::kafka::wire::WireReader;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
     pub key: String,
+    /// The value that the node uses. It is not that of the first synonym if the node could not apply a dynamic config.
+    pub value: Option<String>,
     /// In the order of their sources.
     pub synonyms: Vec<ConfigSynonym>,
 }
@@ -21,7 +23,13 @@ pub(crate) fn decode_node_configs(reader: WireReader<'_>) -> Result<Vec<NodeConf
         return Err(missing());
     }
     let configs = result.configs.into_iter();
-    Ok(configs.map(|config| NodeConfig { key: config.key.to_owned(), synonyms: config.synonyms }).collect())
+    Ok(configs
+        .map(|config| NodeConfig {
+            key: config.key.to_owned(),
+            value: config.value.map(str::to_owned),
+            synonyms: config.synonyms,
+        })
+        .collect())
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod node_revocations;
 mod revocation_report;
 mod selection;
 mod node_files;
+mod right_acls;
 mod rights_plan;
 mod rights_progress;
 mod agent;

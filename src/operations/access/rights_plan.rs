@@ -1,49 +1,63 @@
 //! Plans the changes that make Kafka's ACLs match the rights in the settings.
 //!
-//! Kafka does not know where an ACL is from, and an agent has no other place that outlasts its pod. So each granted right
-//! has a record in Kafka: an ACL on [`RECORDS`], for a principal that no client has. Only recorded rights are withdrawn.
-//! A record is created before its ACLs and deleted after them, so an interrupted change leaves no ACL without one.
+//! Only recorded rights are withdrawn. A record is created before its ACLs and deleted after them, so an interrupted change
+//! leaves no ACL without one. A right with `keepAcls` has no record.
 
 use std::collections::BTreeSet;
 
 use crate::base::reporting::pluralize;
-use crate::cluster::{ClientRight, ClientRights, RightKind};
-use crate::kafka::{Acl, AclOperation, AclResource, AclResourceType};
+use crate::cluster::{ClientRight, ClientRights};
+use crate::kafka::{Acl, AclResource};
+use crate::operations::access::right_acls::{RECORDS, RecordKind, acls_of, defeats, parse_record};
 
 /// What Kafka has of the wanted rights, and of earlier ones.
 pub(crate) struct RightsObservation<'a> {
     wanted: &'a ClientRights,
-    /// The ACLs of the wanted rights, sorted, each with whether it exists. All others are dropped as they are read.
-    acls: Vec<(Acl<'a>, bool)>,
-    recorded: BTreeSet<ClientRight>,
+    /// The ACLs of the wanted rights, sorted. All others are dropped as they are read.
+    acls: Vec<WantedAcl<'a>>,
+    wanted_records: BTreeSet<RightRecord<'a>>,
+    other_records: BTreeSet<(RecordKind, ClientRight)>,
 }
 
 /// The steps are in this order, so a right that is only narrowed is never interrupted.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct RightsPlan<'a> {
-    pub new_records: Vec<String>,
+    pub new_records: Vec<RightRecord<'a>>,
     pub new_acls: Vec<Acl<'a>>,
     pub old_acls: Vec<Acl<'a>>,
-    pub old_records: Vec<String>,
+    pub old_records: Vec<RightRecord<'a>>,
     /// The indexes of the entries that lack something.
     incomplete_entries: BTreeSet<usize>,
+    /// Those whose removal would delete ACLs that were made by hand.
+    pub taking_over: BTreeSet<usize>,
+    /// Those with a right that a DENY defeats.
+    pub denied: BTreeSet<usize>,
 }
 
-/// The name ends with the version of the records' format.
-const RECORDS: AclResource<'static> =
-    AclResource { kind: AclResourceType::TRANSACTIONAL_ID, name: "kraftlet-rights-v1", is_prefix: false };
+pub(crate) type RightRecord<'a> = (RecordKind, &'a ClientRight);
 
-/// The type of a record's principal. Its name is the right as JSON.
-const RECORD_PREFIX: &str = "kraftlet:";
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WantedAcl<'a> {
+    acl: Acl<'a>,
+    exists: bool,
+    is_of_recorded_right: bool,
+    is_denied: bool,
+}
 
 const MAX_NAMED_ENTRIES: usize = 5;
 
 impl<'a> RightsObservation<'a> {
     pub(crate) fn new(wanted: &'a ClientRights) -> Self {
-        let mut acls = Vec::from_iter(wanted.entries.keys().flat_map(acls_of).map(|acl| (acl, false)));
+        let acls = wanted.entries.keys().flat_map(acls_of);
+        let mut acls = Vec::from_iter(acls.map(|acl| WantedAcl {
+            acl,
+            exists: false,
+            is_of_recorded_right: false,
+            is_denied: false,
+        }));
         acls.sort_unstable();
         acls.dedup();
-        Self { wanted, acls, recorded: BTreeSet::new() }
+        Self { wanted, acls, wanted_records: BTreeSet::new(), other_records: BTreeSet::new() }
     }
 
     /// The only resource whose ACLs matter; `None` if those of all resources do.
@@ -52,88 +66,97 @@ impl<'a> RightsObservation<'a> {
     }
 
     pub(crate) fn add(&mut self, acl: Acl<'_>) {
-        self.recorded.extend(recorded_right(acl));
-        if let Some((_, exists)) = self.position(acl).and_then(|index| self.acls.get_mut(index)) {
-            *exists = true;
+        self.mark(acl, |wanted| wanted.exists = true);
+
+        let Some((kind, right)) = parse_record(acl) else { return };
+        for acl in acls_of(&right) {
+            self.mark(acl, |wanted| wanted.is_of_recorded_right = true);
+        }
+        match self.wanted.entries.get_key_value(&right) {
+            Some((right, entry)) if !entry.keeps_acls => self.wanted_records.insert((kind, right)),
+            Some(_) | None => self.other_records.insert((kind, right)),
+        };
+    }
+
+    pub(crate) fn add_denial(&mut self, denial: Acl<'_>) {
+        for wanted in &mut self.acls {
+            wanted.is_denied |= defeats(denial, wanted.acl);
         }
     }
 
     pub(crate) fn plan(&self) -> RightsPlan<'_> {
-        let missing = self.acls.iter().filter(|(_, exists)| !exists);
-        let mut plan = RightsPlan { new_acls: missing.map(|(acl, _)| *acl).collect(), ..RightsPlan::default() };
+        let missing = self.acls.iter().filter(|wanted| !wanted.exists);
+        let mut plan = RightsPlan { new_acls: missing.map(|wanted| wanted.acl).collect(), ..RightsPlan::default() };
+
         for (right, entry) in &self.wanted.entries {
-            let is_new = !self.recorded.contains(right);
-            if is_new {
-                plan.new_records.push(record_of(right));
+            let is_new = !entry.keeps_acls && !self.wanted_records.contains(&(RecordKind::Granted, right));
+            let takes_over = is_new && self.has_acl(right, |wanted| wanted.exists && !wanted.is_of_recorded_right);
+            plan.new_records.extend(takes_over.then_some((RecordKind::TakenOver, right)));
+            plan.new_records.extend(is_new.then_some((RecordKind::Granted, right)));
+
+            if is_new || self.has_acl(right, |wanted| !wanted.exists) {
+                plan.incomplete_entries.insert(entry.index);
             }
-            if is_new || acls_of(right).any(|acl| plan.new_acls.binary_search(&acl).is_ok()) {
-                plan.incomplete_entries.insert(*entry);
+            if takes_over || self.wanted_records.contains(&(RecordKind::TakenOver, right)) {
+                plan.taking_over.insert(entry.index);
+            }
+            if self.has_acl(right, |wanted| wanted.is_denied) {
+                plan.denied.insert(entry.index);
             }
         }
-        for right in self.recorded.iter().filter(|right| !self.wanted.entries.contains_key(right)) {
-            // Producing and consuming both need Describe.
-            plan.old_acls.extend(acls_of(right).filter(|acl| self.position(*acl).is_none()));
-            plan.old_records.push(record_of(right));
+
+        for (kind, right) in &self.other_records {
+            // Rights can share an ACL. Those of a right with `keepAcls` are still wanted too.
+            if *kind == RecordKind::Granted {
+                plan.old_acls.extend(acls_of(right).filter(|acl| self.position(*acl).is_none()));
+            }
+            plan.old_records.push((*kind, right));
         }
         plan
     }
 
+    fn has_acl(&self, right: &ClientRight, is_meant: fn(&WantedAcl<'_>) -> bool) -> bool {
+        acls_of(right).filter_map(|acl| self.acls.get(self.position(acl)?)).any(is_meant)
+    }
+
+    fn mark(&mut self, acl: Acl<'_>, change: fn(&mut WantedAcl<'_>)) {
+        if let Some(wanted) = self.position(acl).and_then(|index| self.acls.get_mut(index)) {
+            change(wanted);
+        }
+    }
+
     fn position(&self, acl: Acl<'_>) -> Option<usize> {
-        self.acls.binary_search_by(|(wanted, _)| Acl::cmp(wanted, &acl)).ok()
+        self.acls.binary_search_by(|wanted| Acl::cmp(&wanted.acl, &acl)).ok()
     }
 }
 
 impl RightsPlan<'_> {
-    /// What is to be done; `None` if nothing. Every pod can read the status, so this names no principal and no topic.
+    /// What is to be done; `None` if nothing.
     pub(crate) fn summary(&self) -> Option<String> {
         let mut parts = Vec::new();
-        if !self.incomplete_entries.is_empty() {
-            let named = self.incomplete_entries.iter().take(MAX_NAMED_ENTRIES).map(usize::to_string);
-            let others = self.incomplete_entries.len().saturating_sub(MAX_NAMED_ENTRIES);
-            let others = if others > 0 { format!(" and of {others} more") } else { String::new() };
-            parts.push(format!("grant the rights of clients.allow[{}]{others}", Vec::from_iter(named).join(", ")));
+        parts.extend(name_entries(&self.incomplete_entries).map(|entries| format!("grant the rights of {entries}")));
+        if self.new_records.iter().any(|(kind, _)| *kind == RecordKind::TakenOver) {
+            parts.push("take over ACLs that were made by hand".to_owned());
         }
+
         if !self.old_records.is_empty() {
-            parts.push(format!("withdraw {}", pluralize(self.old_records.len(), "right")));
+            let rights = pluralize(BTreeSet::from_iter(self.old_records.iter().map(|(_, right)| right)).len(), "right");
+            parts.push(if self.old_acls.is_empty() {
+                format!("stop managing {rights}")
+            } else {
+                format!("withdraw {rights}")
+            });
         }
         (!parts.is_empty()).then(|| parts.join(", and "))
     }
 }
 
-pub(crate) fn record_acls(records: &[String]) -> Vec<Acl<'_>> {
-    records.iter().map(|principal| record_acl(principal)).collect()
-}
-
-fn record_acl(principal: &str) -> Acl<'_> {
-    Acl { principal, resource: RECORDS, operation: AclOperation::DESCRIBE }
-}
-
-fn record_of(right: &ClientRight) -> String {
-    format!("{RECORD_PREFIX}{}", right.json())
-}
-
-/// A record with another spelling is not from an agent, and would not match the filter of its deletion.
-fn recorded_right(acl: Acl<'_>) -> Option<ClientRight> {
-    let right = serde_json::from_str(acl.principal.strip_prefix(RECORD_PREFIX)?).ok()?;
-    (acl == record_acl(&record_of(&right))).then_some(right)
-}
-
-/// The ACLs that `kafka-acls.sh` creates for `--producer` and `--consumer`.
-fn acls_of(right: &ClientRight) -> impl Iterator<Item = Acl<'_>> {
-    let (kind, operations): (_, &[AclOperation]) = match right.kind {
-        RightKind::Produce => {
-            (AclResourceType::TOPIC, &[AclOperation::WRITE, AclOperation::DESCRIBE, AclOperation::CREATE])
-        }
-        RightKind::Consume => (AclResourceType::TOPIC, &[AclOperation::READ, AclOperation::DESCRIBE]),
-        RightKind::Group => (AclResourceType::GROUP, &[AclOperation::READ]),
-        RightKind::TransactionalId => {
-            (AclResourceType::TRANSACTIONAL_ID, &[AclOperation::WRITE, AclOperation::DESCRIBE])
-        }
-    };
-    // For Kafka, all resources are the literal name `*`.
-    let prefix = right.pattern.strip_suffix('*').filter(|prefix| !prefix.is_empty());
-    let resource = AclResource { kind, name: prefix.unwrap_or(&right.pattern), is_prefix: prefix.is_some() };
-    operations.iter().map(move |operation| Acl { principal: &right.principal, resource, operation: *operation })
+/// `None` if there are none. Every pod can read the status, so its messages name no principal and no topic.
+pub(crate) fn name_entries(indexes: &BTreeSet<usize>) -> Option<String> {
+    let named = Vec::from_iter(indexes.iter().take(MAX_NAMED_ENTRIES).map(usize::to_string)).join(", ");
+    let others = indexes.len().saturating_sub(MAX_NAMED_ENTRIES);
+    let others = if others > 0 { format!(" and {others} more") } else { String::new() };
+    (!indexes.is_empty()).then(|| format!("clients.allow[{named}]{others}"))
 }
 
 #[cfg(test)]
@@ -142,17 +165,31 @@ mod tests {
     use proptest::sample::select;
 
     use super::*;
+    use crate::cluster::{RightEntry, RightKind};
+    use crate::kafka::{AclOperation, AclResourceType};
+    use crate::operations::access::right_acls::{record_acl, record_principal};
 
     type Acls = BTreeSet<Acl<'static>>;
 
     fn any_rights() -> impl Strategy<Value = ClientRights> {
-        let kinds = vec![RightKind::Produce, RightKind::Consume, RightKind::Group, RightKind::TransactionalId];
+        let kinds = vec![
+            RightKind::Produce,
+            RightKind::Consume,
+            RightKind::Group,
+            RightKind::TransactionalId,
+            RightKind::Manage,
+            RightKind::Observe,
+        ];
         let right = ("User:[ab]", select(kinds), r"a|a\*|\*").prop_map(|(principal, kind, pattern)| ClientRight {
             principal,
             kind,
             pattern,
         });
-        let entries = prop::collection::btree_map(right, 0..9_usize, 0..8);
+        let entries = prop::collection::btree_map(
+            right,
+            (0..9_usize).prop_map(|index| RightEntry { index, keeps_acls: false }),
+            0..8,
+        );
         entries.prop_map(|entries| ClientRights { entries, has_derived_principals: false })
     }
 
@@ -163,6 +200,16 @@ mod tests {
             is_prefix: acl.resource.is_prefix,
         };
         Acl { principal: acl.principal.to_owned().leak(), resource, operation: acl.operation }
+    }
+
+    fn record_acls(records: &[RightRecord<'_>]) -> Vec<Acl<'static>> {
+        records.iter().map(|(kind, right)| leaked(record_acl(*kind, &record_principal(right)))).collect()
+    }
+
+    fn taking_over(kafka: &Acls, wanted: &ClientRights) -> BTreeSet<usize> {
+        let mut observation = RightsObservation::new(wanted);
+        kafka.iter().for_each(|acl| observation.add(*acl));
+        observation.plan().taking_over
     }
 
     /// Makes at most `limit` writes, and returns their number.
@@ -184,12 +231,46 @@ mod tests {
     #[test]
     fn record_keeps_its_format() {
         let stored = r#"kraftlet:{"principal":"User:a","kind":"transactionalId","pattern":"a*"}"#;
-        let right = recorded_right(record_acl(stored)).unwrap();
+        let (kind, right) =
+            parse_record(Acl { principal: stored, resource: RECORDS, operation: AclOperation::DESCRIBE }).unwrap();
+        assert_eq!(kind, RecordKind::Granted);
         assert_eq!((right.kind, right.pattern.as_str()), (RightKind::TransactionalId, "a*"));
-        assert_eq!(recorded_right(record_acl(&stored.replace(',', ", "))), None);
+        assert_eq!(parse_record(record_acl(kind, &stored.replace(',', ", "))), None);
+    }
+
+    #[test]
+    fn only_a_denial_of_the_whole_right_defeats_it() {
+        let right =
+            ClientRight { principal: "User:a".to_owned(), kind: RightKind::Produce, pattern: "shop*".to_owned() };
+        for (principal, name, is_prefix, operation, want) in [
+            ("User:a", "shop", true, AclOperation::WRITE, true),
+            ("User:*", "sh", true, AclOperation::ALL, true),
+            ("User:a", "*", false, AclOperation::DESCRIBE, true),
+            ("User:a", "shop", false, AclOperation::WRITE, false),
+            ("User:a", "shop.secret", true, AclOperation::WRITE, false),
+            ("User:*", "*", false, AclOperation::CREATE, false),
+            ("User:b", "*", false, AclOperation::ALL, false),
+        ] {
+            let denial =
+                Acl { principal, resource: AclResource { kind: AclResourceType::TOPIC, name, is_prefix }, operation };
+            assert_eq!(acls_of(&right).any(|acl| defeats(denial, acl)), want, "{denial:?}");
+        }
     }
 
     proptest! {
+        #[test]
+        fn acls_that_were_taken_over_can_be_given_back(mut rights in any_rights()) {
+            let by_hand: Acls = rights.entries.keys().flat_map(acls_of).map(leaked).collect();
+            let mut kafka = by_hand.clone();
+            apply(&mut kafka, &rights, usize::MAX);
+            prop_assert_eq!(taking_over(&kafka, &rights), rights.entries.values().map(|entry| entry.index).collect());
+
+            rights.entries.values_mut().for_each(|entry| entry.keeps_acls = true);
+            apply(&mut kafka, &rights, usize::MAX);
+            apply(&mut kafka, &ClientRights::default(), usize::MAX);
+            prop_assert_eq!(kafka, by_hand);
+        }
+
         #[test]
         fn last_settings_win_after_interrupted_changes(
             interrupted in prop::collection::vec((any_rights(), 0..30_usize), 0..6),
@@ -203,6 +284,7 @@ mod tests {
             for (rights, limit) in &interrupted {
                 apply(&mut kafka, rights, *limit);
             }
+            prop_assert_eq!(taking_over(&kafka, &last), BTreeSet::new());
             apply(&mut kafka, &last, usize::MAX);
             prop_assert_eq!(apply(&mut kafka, &last, usize::MAX), 0);
             let want: Acls = last.entries.keys().flat_map(acls_of).map(leaked).chain(by_hand).collect();

@@ -1,26 +1,43 @@
-//! Whether the stored rights are in force. An agent knows only its mount, which follows the ConfigMap with a delay.
+//! Whether the stored rights are in force. An agent knows only the settings that have reached its pod.
 
+use crate::base::Reason;
 use crate::base::reporting::pluralize;
+use crate::cluster;
 use crate::cluster::{Authorizer, Cluster};
 use crate::health::Snapshot;
 
 /// A line for the status; `None` for a cluster that neither has rights nor is losing its last ones.
 pub(crate) fn rights_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> Option<String> {
     let revision = stored.rights.revision();
-    let reports = Vec::from_iter(snapshots.iter().filter_map(|one| Some((one.node.pod.as_str(), one.rights?))));
+    let reports =
+        Vec::from_iter(snapshots.iter().filter_map(|one| Some((one.node.pod.as_str(), one.rights.as_ref()?))));
     let behind = Vec::from_iter(reports.iter().filter(|(_, rights)| rights.revision != revision).map(|(pod, _)| *pod));
     let count = stored.rights.entries.len();
     if count == 0 && behind.is_empty() {
         return None;
     }
+
+    let confirmed =
+        reports.iter().map(|(_, rights)| rights).find(|rights| rights.revision == revision && rights.in_force);
+    let mut conditions = snapshots.iter().flat_map(|snapshot| &snapshot.conditions);
     let state = if stored.authorizer == Authorizer::None {
         "without effect, because the settings have authorizer: none".to_owned()
-    } else if reports.iter().any(|(_, rights)| rights.revision == revision && rights.in_force) {
-        "in force".to_owned()
+    } else if confirmed.is_some() {
+        let ineffective = cluster::ineffective_right(stored, &cluster::broker_lines(stored));
+        ineffective.map_or("in force".to_owned(), |cause| format!("granted, but {cause}"))
     } else if let Some(pod) = behind.first() {
         format!("pending: {pod} has earlier settings, and gets the present ones within two minutes")
+    } else if let Some(condition) = conditions.find(|condition| condition.reason == Reason::RightsNotInForce) {
+        format!("pending: {}", condition.message)
     } else {
         "pending: the agent of the leader has not confirmed them".to_owned()
     };
-    Some(format!("clients.allow: {}, {state}\n", pluralize(count, "right")))
+
+    let mut lines = format!("clients.allow: {}, {state}\n", pluralize(count, "right"));
+    if let Some(entries) = confirmed.and_then(|rights| rights.taken_over.as_ref()) {
+        lines += &format!(
+            "{entries}: ACLs that were made by hand are taken over, and a revert deletes them; to give them back, set keepAcls\n"
+        );
+    }
+    Some(lines)
 }

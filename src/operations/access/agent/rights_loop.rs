@@ -1,29 +1,29 @@
 //! Applies the rights of the settings, in the agent of the leader.
 //!
-//! Settings have no version, and each kubelet updates its mount in its own time. So a new leader may have older settings
-//! than the former one. But a mount never goes back, so the agent writes only what a majority of the voters has.
+//! Settings have no version, and reach each pod in its own time. So a new leader may have older settings
+//! than the former one. But those of a pod never go back, so the agent writes only what a majority of the voters has.
 //!
 //! This file does I/O.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
-use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client};
-use crate::agent_api::{AgentTarget, fetch_status};
-use crate::base::reporting::HealthCondition;
+use crate::agent::{ClusterEndpoints, SidecarContext, peer_snapshots};
+use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::cluster::ClientRights;
 use crate::health::RightsSnapshot;
-use crate::kafka::{ConnectionError, KafkaConnection, NodeId};
-use crate::operations::access::rights_plan::{RightsObservation, RightsPlan, record_acls};
+use crate::kafka::{Acl, AclPermission, ConnectionError, KafkaConnection};
+use crate::operations::access::right_acls::{RecordKind, record_acl, record_principal};
+use crate::operations::access::rights_plan::{RightRecord, RightsObservation, RightsPlan, name_entries};
 use crate::pki::Fingerprint;
-use crate::program::run_concurrently;
 
 enum RoundResult {
     InForce,
+    /// With the entries that a DENY defeats.
+    Denied(String),
     /// The next round verifies the change.
     Written,
     /// With what is missing, and why.
@@ -33,6 +33,8 @@ enum RoundResult {
 
 const LOOP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// After a change of the settings, the pauses grow from the first time to the second.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// An ACL that a person has deleted returns within this time.
@@ -43,8 +45,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The next round continues a change that takes longer.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Agents respond from memory.
-const PEER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Each record has its right as a text, which is made only for its request.
+const RECORDS_PER_STEP: usize = 1000;
 
 /// The condition is a warning for this long. The mounts need up to two minutes.
 const GRACE_PERIOD: Duration = Duration::from_mins(5);
@@ -54,27 +56,34 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut settings = context.state.rights.subscribe();
     let mut wanted = None;
     let mut has_had_rights = false;
-    let mut next_at = Instant::now();
+    let mut changed_at = Instant::now();
+    let mut next_at = changed_at;
     settings.mark_changed();
     loop {
-        sleep(LOOP_INTERVAL).await;
-        if settings.has_changed().unwrap_or_default() {
+        if timeout_at(next_at.min(Instant::now() + LOOP_INTERVAL), settings.changed()).await.is_ok() {
             wanted = settings.borrow_and_update().clone().map(|rights| (rights.revision(), rights));
             has_had_rights |= wanted.as_ref().is_some_and(|(_, rights)| !rights.entries.is_empty());
-            let rights = wanted.as_ref().map(|(revision, _)| RightsSnapshot { revision: *revision, in_force: false });
+            let rights = wanted.as_ref().map(|(revision, _)| RightsSnapshot {
+                revision: *revision,
+                in_force: false,
+                taken_over: None,
+            });
             context.publisher.update(|snapshot| snapshot.rights = rights);
-            next_at = Instant::now();
+            changed_at = Instant::now();
+            next_at = changed_at;
         }
+
         match &wanted {
             Some((revision, rights)) if context.publisher.leader() == Some(context.channels.node_id) => {
                 if Instant::now() >= next_at {
                     let result = run_round(&context, rights, *revision).await;
-                    next_at = Instant::now() + report(&context, result, has_had_rights);
+                    let retry_pause = (changed_at.elapsed() / 2).clamp(FIRST_PAUSE, RETRY_INTERVAL);
+                    next_at = Instant::now() + report(&context, result, has_had_rights).unwrap_or(retry_pause);
                 }
             }
             Some(_) | None => {
                 publish(&context, false, None);
-                next_at = Instant::now();
+                next_at = Instant::now() + LOOP_INTERVAL;
             }
         }
     }
@@ -86,7 +95,12 @@ async fn run_round(context: &SidecarContext, rights: &ClientRights, revision: Fi
         Ok(connection) => connection,
         Err(cause) => return RoundResult::Unknown(format!("the ACLs cannot be read: {cause}")),
     };
-    let result = change(context, &mut connection, &observation.plan(), revision).await;
+
+    let plan = observation.plan();
+    let taken_over = name_entries(&plan.taking_over).map(BoundedText::new);
+    update_snapshot(context, |rights| rights.taken_over = taken_over);
+
+    let result = change(context, &mut connection, &plan, revision).await;
     connection.close().await;
     result
 }
@@ -99,7 +113,12 @@ async fn observe(context: &SidecarContext, found: &mut RightsObservation<'_>) ->
     let connection = KafkaConnection::open(&endpoint, Instant::now() + REQUEST_TIMEOUT).await;
     let mut connection = connection.map_err(|error| error_chain(&error))?;
     connection.allow(ROUND_TIMEOUT, REQUEST_TIMEOUT);
-    connection.read_acls(found.only_resource(), |acl| found.add(acl)).await.map_err(|error| error_chain(&error))?;
+
+    let resource = found.only_resource();
+    let allowed = connection.read_acls(resource, AclPermission::Allow, |acl| found.add(acl)).await;
+    allowed.map_err(|error| error_chain(&error))?;
+    let denied = connection.read_acls(resource, AclPermission::Deny, |acl| found.add_denial(acl)).await;
+    denied.map_err(|error| error_chain(&error))?;
     Ok(connection)
 }
 
@@ -109,14 +128,19 @@ async fn change(
     plan: &RightsPlan<'_>,
     revision: Fingerprint,
 ) -> RoundResult {
-    let Some(summary) = plan.summary() else { return RoundResult::InForce };
+    let Some(summary) = plan.summary() else {
+        return name_entries(&plan.denied).map_or(RoundResult::InForce, RoundResult::Denied);
+    };
+
     let snapshot = context.publisher.latest();
     let voters = snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.node_id).collect();
-    let confirmations = 1 + count_peers_with(context, &voters, revision).await;
+    let of_peers = peer_snapshots(context, &voters, |_, snapshot| Some(snapshot?.rights.as_ref()?.revision)).await;
+    let confirmations = 1 + of_peers.iter().filter(|found| **found == Some(revision)).count();
     if voters.is_empty() || confirmations <= voters.len() / 2 {
         let cause = format!("only {confirmations} of {} voters report the settings of this pod", voters.len());
         return RoundResult::Pending(format!("waits to {summary}: {cause}"));
     }
+
     if let Err(error) = apply(connection, plan).await {
         return RoundResult::Pending(format!("cannot {summary}: {}", error_chain(&error)));
     }
@@ -124,50 +148,67 @@ async fn change(
     RoundResult::Written
 }
 
-async fn count_peers_with(context: &SidecarContext, voters: &BTreeSet<NodeId>, revision: Fingerprint) -> usize {
-    let Some(inputs) = &context.inputs else { return 0 };
-    let Ok(client) = agent_tls_client(context) else { return 0 };
-    let mut peers = context.controllers().nodes.clone();
-    peers.retain(|node| node.node_id != context.channels.node_id && voters.contains(&node.node_id));
-    let targets = peers.iter().filter_map(|node| AgentTarget::between_nodes(&inputs.cluster, node, client.as_ref()));
-    let queries =
-        targets.map(|target| async move { fetch_status(&target, Instant::now() + PEER_TIMEOUT).await.ok()?.rights });
-    let reports = run_concurrently(voters.len().max(1), queries).await;
-    reports.into_iter().flatten().filter(|rights| rights.revision == revision).count()
-}
-
 async fn apply(connection: &mut KafkaConnection, plan: &RightsPlan<'_>) -> Result<(), ConnectionError> {
-    connection.create_acls(&record_acls(&plan.new_records)).await?;
+    for records in plan.new_records.chunks(RECORDS_PER_STEP) {
+        connection.create_acls(&as_acls(&with_principals(records))).await?;
+    }
     connection.create_acls(&plan.new_acls).await?;
+
     connection.delete_acls(&plan.old_acls).await?;
-    connection.delete_acls(&record_acls(&plan.old_records)).await
+    for records in plan.old_records.chunks(RECORDS_PER_STEP) {
+        connection.delete_acls(&as_acls(&with_principals(records))).await?;
+    }
+    Ok(())
 }
 
-/// Returns the time until the next round.
-fn report(context: &SidecarContext, result: RoundResult, has_had_rights: bool) -> Duration {
+fn with_principals(records: &[RightRecord<'_>]) -> Vec<(RecordKind, String)> {
+    records.iter().map(|(kind, right)| (*kind, record_principal(right))).collect()
+}
+
+fn as_acls(records: &[(RecordKind, String)]) -> Vec<Acl<'_>> {
+    records.iter().map(|(kind, principal)| record_acl(*kind, principal)).collect()
+}
+
+/// Returns the time until the next round; `None` if this one is to be repeated soon.
+fn report(context: &SidecarContext, result: RoundResult, has_had_rights: bool) -> Option<Duration> {
+    let reason = Reason::RightsNotInForce;
+    let snapshot = context.publisher.latest();
+    let known = snapshot.conditions.iter().find(|condition| condition.reason == reason);
+    let since = known.map_or_else(SystemTime::now, |condition| condition.since);
+
     let in_force = matches!(result, RoundResult::InForce);
-    let (cause, pause) = match result {
-        RoundResult::InForce => (None, CHECK_INTERVAL),
-        RoundResult::Written => (None, Duration::ZERO),
+    let (condition, pause) = match result {
+        RoundResult::InForce => (None, Some(CHECK_INTERVAL)),
+        RoundResult::Written => (None, None),
+        // A person may have locked out a client on purpose.
+        RoundResult::Denied(entries) => {
+            let cause = format!("an ACL with DENY defeats a right of {entries}; remove the right, or that ACL");
+            (Some(HealthCondition::without_deadline(reason, &cause, SystemTime::now())), Some(CHECK_INTERVAL))
+        }
         // A cluster without rights may have the authorizer of a plug-in, which has no ACLs.
-        RoundResult::Unknown(_) if !has_had_rights => (None, CHECK_INTERVAL),
-        RoundResult::Pending(cause) | RoundResult::Unknown(cause) => (Some(cause), RETRY_INTERVAL),
+        RoundResult::Unknown(_) if !has_had_rights => (None, Some(CHECK_INTERVAL)),
+        RoundResult::Pending(cause) | RoundResult::Unknown(cause) => {
+            (Some(HealthCondition::new(reason, &cause, since, since + GRACE_PERIOD)), None)
+        }
     };
-    publish(context, in_force, cause.as_deref());
+    publish(context, in_force, condition);
     pause
 }
 
-fn publish(context: &SidecarContext, in_force: bool, cause: Option<&str>) {
+fn publish(context: &SidecarContext, in_force: bool, condition: Option<HealthCondition>) {
+    update_snapshot(context, |rights| rights.in_force = in_force);
+
     let snapshot = context.publisher.latest();
-    let rights = snapshot.rights.map(|rights| RightsSnapshot { in_force, ..rights });
-    if rights != snapshot.rights {
-        context.publisher.update(|snapshot| snapshot.rights = rights);
-    }
-    let known = snapshot.conditions.iter().find(|condition| condition.reason == Reason::RightsNotInForce);
-    let since = known.map_or_else(SystemTime::now, |condition| condition.since);
-    let condition =
-        cause.map(|cause| HealthCondition::new(Reason::RightsNotInForce, cause, since, since + GRACE_PERIOD));
-    if known != condition.as_ref() {
+    if snapshot.conditions.iter().find(|known| known.reason == Reason::RightsNotInForce) != condition.as_ref() {
         context.publisher.set_conditions("rights", condition);
+    }
+}
+
+fn update_snapshot(context: &SidecarContext, change: impl FnOnce(&mut RightsSnapshot)) {
+    let snapshot = context.publisher.latest();
+    let Some(mut rights) = snapshot.rights.clone() else { return };
+    change(&mut rights);
+    if snapshot.rights.as_ref() != Some(&rights) {
+        context.publisher.update(|snapshot| snapshot.rights = Some(rights));
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Opti
         return Some(format!(
             "the new features would change {MIN_INSYNC_REPLICAS} of broker {node_id} from {value} to {stored}; first \
              {of_node}set one value for the cluster, in Kafka's container: {}",
-            tool.set_min_insync_replicas(value)
+            tool.set_for_cluster(MIN_INSYNC_REPLICAS, value)
         ));
     }
     None

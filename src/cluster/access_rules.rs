@@ -1,0 +1,131 @@
+//! Warnings about settings that give clients less or more access than it seems.
+//!
+//! In all functions, `user_lines` have increasing precedence.
+
+use std::collections::BTreeSet;
+
+use crate::base::{Finding, Reason};
+use crate::cluster::client_rights::ClientRight;
+use crate::cluster::listener::Listener;
+use crate::cluster::listener_settings::ClientAuth;
+use crate::cluster::model::Cluster;
+use crate::cluster::principal_mapping;
+use crate::cluster::property_check::property_warning;
+use crate::cluster::property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
+use crate::cluster::property_line::PropertyLine;
+use crate::cluster::server_properties::properties_from_settings;
+use crate::cluster::settings::Authorizer;
+
+pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
+
+const ANONYMOUS: &str = "User:ANONYMOUS";
+
+pub(crate) fn access_warnings(cluster: &Cluster, user_lines: &[PropertyLine]) -> Vec<Finding> {
+    let ineffective = ineffective_right(cluster, user_lines);
+    let mut warnings = Vec::from_iter(ineffective.map(|cause| property_warning(Reason::RightsNotInForce, &cause)));
+
+    if is_open_without_acls(cluster, user_lines) && !cluster.rights.entries.is_empty() {
+        let message = format!(
+            "with {ALLOW_EVERYONE_KEY}, a right locks all other clients out of its topics and groups, and its removal opens \
+             them to all; want an entry for each client, and then no such property"
+        );
+        warnings.push(property_warning(Reason::OtherClientsAffected, &message));
+    }
+
+    for listener in listeners_of_anonymous_super_users(cluster) {
+        warnings.push(property_warning(Reason::OtherClientsAffected, &describe_anonymous(listener)));
+    }
+    warnings
+}
+
+/// Why Kafka would not apply some right to its clients.
+pub fn ineffective_right(cluster: &Cluster, user_lines: &[PropertyLine]) -> Option<String> {
+    if cluster.authorizer == Authorizer::None && !cluster.rights.entries.is_empty() {
+        let message = "the rights in clients.allow have no effect, and every client may do everything; want no \
+                       `authorizer: none`";
+        return Some(message.to_owned());
+    }
+
+    if let Some(policy) = &cluster.clients
+        && cluster.rights.has_derived_principals
+        && maps_subjects(&policy.listener, user_lines)
+    {
+        return Some(format!(
+            "listener {} may map User:CN=<name> to another principal; want `principal` in each entry of clients.allow that \
+             has rights",
+            policy.listener.name
+        ));
+    }
+
+    let has_only_subjects = has_only_subjects(cluster, user_lines);
+    cluster.rights.entries.iter().find_map(|(right, entry)| {
+        let of_principal = if has_only_subjects { unmatched_subject(right) } else { None };
+        Some(format!("clients.allow[{}] {}", entry.index, of_principal.or_else(|| unmatched_pattern(right))?))
+    })
+}
+
+/// The lines that the settings give to brokers.
+pub fn broker_lines(cluster: &Cluster) -> Vec<PropertyLine> {
+    let pools = cluster.pools.iter().filter(|pool| pool.roles.is_broker());
+    let roles = BTreeSet::from_iter(pools.map(|pool| pool.roles));
+    roles.into_iter().flat_map(|roles| properties_from_settings(&cluster.properties, roles)).collect()
+}
+
+pub(crate) fn is_open_without_acls(cluster: &Cluster, user_lines: &[PropertyLine]) -> bool {
+    let line = user_lines.iter().rfind(|line| line.key == ALLOW_EVERYONE_KEY);
+    cluster.authorizer != Authorizer::None && line.is_some_and(|line| line.value.trim().eq_ignore_ascii_case("true"))
+}
+
+pub(crate) fn listeners_of_anonymous_super_users(cluster: &Cluster) -> impl Iterator<Item = &Listener> {
+    let is_super_user =
+        cluster.authorizer != Authorizer::None && cluster.super_users.iter().any(|user| user == ANONYMOUS);
+    cluster.listeners.iter().filter(move |listener| {
+        let is_open = !listener.security_protocol.has_sasl() && listener.client_auth != ClientAuth::Required;
+        is_super_user && listener.is_for_clients() && is_open
+    })
+}
+
+pub(crate) fn describe_anonymous(listener: &Listener) -> String {
+    format!(
+        "superUsers has {ANONYMOUS}, so whoever reaches listener {} may do everything; want clientAuth: required, or a \
+         securityProtocol with SASL, in all listeners for clients",
+        listener.name
+    )
+}
+
+fn maps_subjects(listener: &Listener, user_lines: &[PropertyLine]) -> bool {
+    principal_mapping::has_rules(user_lines, listener) || principal_mapping::has_own_builder(user_lines, listener)
+}
+
+/// Whether each client is anonymous, or has the subject of its certificate as its name.
+fn has_only_subjects(cluster: &Cluster, user_lines: &[PropertyLine]) -> bool {
+    let has_plug_in = user_lines.iter().any(|line| line.key == AUTHORIZER_KEY && line.value != STANDARD_AUTHORIZER);
+    let mut of_brokers = cluster.listeners.iter().filter(|listener| !listener.is_for_controllers());
+    !has_plug_in
+        && of_brokers.all(|listener| !listener.security_protocol.has_sasl() && !maps_subjects(listener, user_lines))
+}
+
+/// Kafka compares the subject as `X500Principal.getName` writes it (RFC 2253).
+fn unmatched_subject(right: &ClientRight) -> Option<&'static str> {
+    let name = right.principal.strip_prefix("User:").unwrap_or_default();
+    if name == "*" || right.principal == ANONYMOUS {
+        return None;
+    }
+    let has_attribute =
+        name.split_once('=').is_some_and(|(kind, _)| !kind.contains(|c: char| c.is_lowercase() || c == ' '));
+    let has_blank = name.replace("\\,", "").contains(", ");
+    (!has_attribute || has_blank)
+        .then_some("has a principal that no listener gives to a client; want a subject such as User:CN=shop or User:CN=shop,O=example")
+}
+
+fn unmatched_pattern(right: &ClientRight) -> Option<&'static str> {
+    if right.pattern == ".*" || right.pattern.starts_with('^') || right.pattern.ends_with(".+") {
+        return Some(
+            "has a regular expression, which Kafka takes literally; want a name, a prefix followed by *, or \"*\"",
+        );
+    }
+    right
+        .pattern
+        .contains(',')
+        .then_some("has a name with a comma, which Kafka takes as one name; want one in each item")
+}

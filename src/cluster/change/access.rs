@@ -1,0 +1,75 @@
+//! Changes that give or take the access of clients which the settings do not name.
+
+use std::collections::BTreeSet;
+
+use crate::base::{Finding, Reason};
+use crate::cluster::access_rules::{
+    ALLOW_EVERYONE_KEY, broker_lines, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
+};
+use crate::cluster::change::update::{SettingsUpdate, needs_care};
+use crate::cluster::client_rights::RightKind;
+use crate::cluster::model::Cluster;
+use crate::cluster::settings::Authorizer;
+
+/// A type of resources, and a pattern for their names.
+type Resources<'a> = (&'static str, &'a str);
+
+pub(super) fn other_clients(update: SettingsUpdate<'_>) -> Vec<Finding> {
+    closed_or_opened(update).into_iter().chain(anonymous_super_users(update)).collect()
+}
+
+fn closed_or_opened(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
+    let was_open = before.authorizer == Authorizer::None || is_open_without_acls(before, &broker_lines(before));
+    if !was_open || !is_open_without_acls(now, &broker_lines(now)) {
+        return None;
+    }
+
+    let old = resources_with_acls(before);
+    let new = resources_with_acls(now);
+    if let Some((kind, pattern)) = first_uncovered(&new, &old) {
+        let message = format!(
+            "clients.allow: with {ALLOW_EVERYONE_KEY}, the first right for the {kind} {pattern:?} locks out all clients \
+             without one. Check that each of its clients has an entry or an ACL"
+        );
+        return Some(Finding::refusal(Reason::OtherClientsAffected, message));
+    }
+
+    let (kind, pattern) = first_uncovered(&old, &new)?;
+    Some(needs_care(&format!(
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} is open to all once it has no ACL"
+    )))
+}
+
+/// Without an authorizer, every client could do everything before.
+fn anonymous_super_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
+    let known = Vec::from_iter(listeners_of_anonymous_super_users(before).map(|listener| &listener.name));
+    let listener = listeners_of_anonymous_super_users(now).find(|listener| !known.contains(&&listener.name))?;
+    (before.authorizer != Authorizer::None)
+        .then(|| Finding::refusal(Reason::OtherClientsAffected, describe_anonymous(listener)))
+}
+
+fn resources_with_acls(cluster: &Cluster) -> BTreeSet<Resources<'_>> {
+    let mut resources = BTreeSet::new();
+    if cluster.authorizer == Authorizer::None {
+        return resources;
+    }
+    for right in cluster.rights.entries.keys() {
+        let kinds: &[&str] = match right.kind {
+            RightKind::Produce | RightKind::Consume | RightKind::Manage => &["topic"],
+            RightKind::Group => &["group"],
+            RightKind::TransactionalId => &["transactional id"],
+            RightKind::Observe => &["topic", "group", "cluster"],
+        };
+        resources.extend(kinds.iter().map(|kind| (*kind, right.pattern.as_str())));
+    }
+    resources
+}
+
+fn first_uncovered<'a>(resources: &BTreeSet<Resources<'a>>, others: &BTreeSet<Resources<'a>>) -> Option<Resources<'a>> {
+    let prefixes =
+        BTreeSet::from_iter(others.iter().filter_map(|(kind, pattern)| Some((*kind, pattern.strip_suffix('*')?))));
+    resources.difference(others).copied().find(|(kind, pattern)| {
+        let mut starts = (0..=pattern.len()).filter_map(|end| pattern.get(..end));
+        !starts.any(|start| prefixes.contains(&(*kind, start)))
+    })
+}

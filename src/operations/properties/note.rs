@@ -1,0 +1,89 @@
+//! The note beside a dynamic config: who has set it, and what the settings wanted at that time.
+//!
+//! A note is a dynamic config too, so one request writes both, and both outlast pods and disks. Kafka hides the values of
+//! keys that it does not define. So the whole note is in its key: `kraftlet.v1.<key>.<agent|person>-<intent>-<value>`.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{LiveValue, LiveValues};
+use crate::pki::Fingerprint;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ValueNote {
+    pub author: ValueAuthor,
+    /// From [`intent`].
+    pub intent: String,
+    value_hash: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ValueAuthor {
+    Agent,
+    /// Also a tool, or Kafka itself.
+    Person,
+}
+
+/// It has the version of the format.
+pub(super) const NOTE_PREFIX: &str = "kraftlet.v1.";
+
+impl ValueNote {
+    pub(super) fn new(author: ValueAuthor, intent: &str, value: &str) -> Self {
+        Self { author, intent: intent.to_owned(), value_hash: hash(value) }
+    }
+
+    /// `None` unless `name` is that of a note about `key`.
+    pub(super) fn parse(key: &str, name: &str) -> Option<Self> {
+        let (author, hashes) = name.strip_prefix(NOTE_PREFIX)?.strip_prefix(key)?.split_once('-')?;
+        let (intent, value_hash) = hashes.split_once('-')?;
+        let author = match author {
+            ".agent" => ValueAuthor::Agent,
+            ".person" => ValueAuthor::Person,
+            _ => return None,
+        };
+        Some(Self { author, intent: intent.to_owned(), value_hash: value_hash.to_owned() })
+    }
+
+    pub(super) fn name(&self, key: &str) -> String {
+        let author = match self.author {
+            ValueAuthor::Agent => "agent",
+            ValueAuthor::Person => "person",
+        };
+        format!("{NOTE_PREFIX}{key}.{author}-{}-{}", self.intent, self.value_hash)
+    }
+
+    pub(super) fn is_about(&self, value: &str) -> bool {
+        self.value_hash == hash(value)
+    }
+}
+
+/// What the settings want for a key, in a form that can be part of a note.
+pub(super) fn intent(wanted: &LiveValue) -> String {
+    match wanted {
+        LiveValue::Text(text) | LiveValue::OfFile(text) => hash(text),
+        LiveValue::Default => "default".to_owned(),
+    }
+}
+
+/// The intents of the keys that have a line, for the status.
+pub fn intents(wanted: &LiveValues) -> BTreeMap<String, String> {
+    let with_line = wanted.iter().filter(|(_, value)| **value != LiveValue::Default);
+    with_line.map(|(key, value)| ((*key).to_owned(), intent(value))).collect()
+}
+
+fn hash(text: &str) -> String {
+    Fingerprint::of(text.as_bytes()).stored_prefix()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn note_keeps_its_format() {
+        let stored = "kraftlet.v1.max.connections.per.ip.person-default-d4735e3a265e16ee";
+        let note = ValueNote::new(ValueAuthor::Person, "default", "2");
+        assert_eq!(note.name("max.connections.per.ip"), stored);
+        assert_eq!(ValueNote::parse("max.connections.per.ip", stored), Some(note));
+        assert_eq!(ValueNote::parse("max.connections", stored), None);
+    }
+}

@@ -1,0 +1,88 @@
+//! All values that a node reports for one key.
+
+use crate::cluster::{LiveValue, in_smallest_unit, is_same_value, keys_in_all_units};
+use crate::kafka::{ConfigSource, NodeConfig};
+use crate::operations::properties::note::ValueNote;
+
+pub(super) struct ObservedKey<'a> {
+    pub key: &'static str,
+    pub node: DynamicValue<'a>,
+    pub cluster: DynamicValue<'a>,
+    /// The value without any dynamic config: that of the file, or else the default.
+    pub at_start: Option<String>,
+    default: Option<String>,
+    in_use: Option<&'a str>,
+}
+
+/// What Kafka stores for a node, or for the cluster.
+pub(super) struct DynamicValue<'a> {
+    pub value: Option<&'a str>,
+    pub notes: Vec<ValueNote>,
+}
+
+impl<'a> ObservedKey<'a> {
+    /// `None` if the running release does not have the key.
+    pub(super) fn find(key: &'static str, configs: &'a [NodeConfig]) -> Option<Self> {
+        let config = configs.iter().find(|config| config.key == key)?;
+        let default = in_any_unit(key, ConfigSource::Default, configs);
+        Some(Self {
+            key,
+            node: DynamicValue::find(key, ConfigSource::Node, configs),
+            cluster: DynamicValue::find(key, ConfigSource::Cluster, configs),
+            at_start: in_any_unit(key, ConfigSource::File, configs).or_else(|| default.clone()),
+            default,
+            in_use: config.value.as_deref(),
+        })
+    }
+
+    /// `None` for a key that has neither a line nor a default.
+    pub(super) fn resolve<'b>(&'b self, wanted: &'b LiveValue) -> Option<&'b str> {
+        match wanted {
+            LiveValue::Text(text) => Some(text),
+            LiveValue::Default => self.default.as_deref(),
+            LiveValue::OfFile(_) => self.at_start.as_deref(),
+        }
+    }
+
+    pub(super) fn dynamic(&self) -> Option<&'a str> {
+        self.node.value.or(self.cluster.value)
+    }
+
+    /// Whether Kafka stores a value that the node has not applied.
+    pub(super) fn is_unapplied(&self) -> bool {
+        self.dynamic().is_some() && !is_same(self.dynamic(), self.in_use)
+    }
+
+    /// The value nearest to `goal` that the node accepts now. A thread pool can at most double or halve in one change
+    /// (`DynamicThreadPool.validateReconfiguration`).
+    pub(super) fn step_to(&self, goal: &str) -> String {
+        let is_pool_size = self.key.contains("thread") || self.key == "num.replica.fetchers";
+        match (self.in_use.map(str::parse::<u32>), goal.parse::<u32>()) {
+            (Some(Ok(size @ 1..)), Ok(goal)) if is_pool_size => {
+                goal.clamp(size / 2, size.saturating_mul(2)).to_string()
+            }
+            _ => goal.to_owned(),
+        }
+    }
+}
+
+impl<'a> DynamicValue<'a> {
+    fn find(key: &str, source: ConfigSource, configs: &'a [NodeConfig]) -> Self {
+        let stored = configs.iter().filter(|config| config.synonyms.iter().any(|synonym| synonym.source == source));
+        let notes = stored.filter_map(|config| ValueNote::parse(key, &config.key)).collect();
+        Self { value: value_of(key, source, configs), notes }
+    }
+}
+
+pub(super) fn is_same(one: Option<&str>, other: Option<&str>) -> bool {
+    one.zip(other).map_or(one == other, |(one, other)| is_same_value(one, other))
+}
+
+fn in_any_unit(key: &str, source: ConfigSource, configs: &[NodeConfig]) -> Option<String> {
+    keys_in_all_units(key).iter().find_map(|key| Some(in_smallest_unit(key, value_of(key, source, configs)?)))
+}
+
+fn value_of<'a>(key: &str, source: ConfigSource, configs: &'a [NodeConfig]) -> Option<&'a str> {
+    let config = configs.iter().find(|config| config.key == key)?;
+    config.synonyms.iter().find(|synonym| synonym.source == source && synonym.key == key)?.value.as_deref()
+}

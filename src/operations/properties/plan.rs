@@ -1,0 +1,234 @@
+//! Plans the dynamic configs that give a node the values of its settings.
+//!
+//! The newer intent wins. A value of a person stays as long as the settings want for that key what they wanted when the
+//! value appeared. Each plan is from a new observation, so an empty one has verified the changes before it.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{LiveValue, LiveValues};
+use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
+use crate::operations::properties::note;
+use crate::operations::properties::note::{NOTE_PREFIX, ValueAuthor, ValueNote};
+use crate::operations::properties::observed::{DynamicValue, ObservedKey, is_same};
+
+/// Remembers the last observation, for the values that have no note in Kafka yet.
+#[derive(Debug, Default)]
+pub struct PropertyPlanner {
+    of_node: BTreeMap<&'static str, ValueMemory>,
+    of_cluster: BTreeMap<&'static str, ValueMemory>,
+}
+
+#[derive(Debug, Default)]
+pub struct PropertyPlan {
+    pub node: Vec<KeyChange>,
+    pub cluster: Vec<ClusterChange>,
+    /// The keys of which the node does not use the value of the settings.
+    pub differing: Vec<&'static str>,
+    /// The keys whose dynamic value is that of an agent, or is about to be replaced.
+    managed: Vec<&'static str>,
+    /// Whether one of these could be deleted or be hiding a value of the cluster.
+    has_own_value: bool,
+    /// Keys that the settings have lost. They have no default that could override the file.
+    pub needing_restart: Vec<&'static str>,
+    /// The dynamic configs that the node has not applied.
+    pub unapplied: Vec<(&'static str, ConfigSource)>,
+}
+
+/// The value of a key and its notes, for one request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyChange {
+    pub key: &'static str,
+    /// A name without a value is deleted.
+    pub writes: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Debug)]
+pub struct ClusterChange {
+    pub kind: ClusterChangeKind,
+    pub change: KeyChange,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterChangeKind {
+    NewValue,
+    OnlyNotes,
+    /// The value of an agent is deleted, because the files have it.
+    CleanUp,
+}
+
+#[derive(Debug, Default)]
+struct ValueMemory {
+    intent: Option<String>,
+    note: Option<ValueNote>,
+}
+
+impl PropertyPlanner {
+    /// `configs` are all keys of the node.
+    pub fn plan(&mut self, wanted: &LiveValues, configs: &[NodeConfig]) -> PropertyPlan {
+        let keys =
+            Vec::from_iter(wanted.iter().filter_map(|(key, value)| Some((ObservedKey::find(key, configs)?, value))));
+        if keys.iter().any(|(observed, _)| observed.is_unapplied()) {
+            return repair_plan(&keys);
+        }
+
+        let mut plan = PropertyPlan::default();
+        for (observed, wanted) in &keys {
+            self.plan_key(observed, wanted, &mut plan);
+        }
+        plan
+    }
+
+    fn plan_key(&mut self, observed: &ObservedKey<'_>, wanted: &LiveValue, plan: &mut PropertyPlan) {
+        let key = observed.key;
+        let intent = note::intent(wanted);
+        let node_author = self.of_node.entry(key).or_default().next_author(&observed.node, &intent);
+        let cluster_author = self.of_cluster.entry(key).or_default().next_author(&observed.cluster, &intent);
+
+        let node_value = match node_author {
+            ValueAuthor::Person => observed.node.value.map(str::to_owned),
+            ValueAuthor::Agent => next_node_value(observed, wanted),
+        };
+        plan.node.extend(KeyChange::new(key, &observed.node, node_value.as_deref(), node_author, &intent));
+        plan.cluster.extend(cluster_change(observed, wanted, cluster_author));
+
+        let is_by_hand = node_author == ValueAuthor::Person || cluster_author == ValueAuthor::Person;
+        if !is_by_hand && observed.dynamic().is_some() {
+            plan.managed.push(key);
+            plan.has_own_value |= observed.node.value.is_some() || key != MIN_INSYNC_REPLICAS;
+        }
+
+        // A person's value for a key without a line contradicts nothing.
+        let goal = observed.resolve(wanted);
+        let is_free = is_by_hand && *wanted == LiveValue::Default;
+        if !is_free && !is_same(goal, observed.dynamic().or(observed.at_start.as_deref())) {
+            plan.differing.push(key);
+        }
+        if !is_free && goal.is_none() && observed.at_start.is_some() {
+            plan.needing_restart.push(key);
+        }
+    }
+}
+
+impl PropertyPlan {
+    pub fn is_in_force(&self) -> bool {
+        self.differing.is_empty()
+    }
+
+    /// Whether nothing is to be done, and the agents have no value that they would have to withdraw.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.is_in_force() && self.node.is_empty() && !self.has_own_value
+    }
+}
+
+/// Leaves the dynamic configs that are overrides to report. Without a plan, only the notes show which those are.
+pub(crate) fn remove_own_values(configs: &mut Vec<NodeConfig>, plan: Option<&PropertyPlan>) {
+    let notes = Vec::from_iter(configs.extract_if(.., |config| config.key.starts_with(NOTE_PREFIX)));
+    configs.retain(|config| match plan {
+        Some(plan) => !plan.managed.contains(&config.key.as_str()),
+        None => notes
+            .iter()
+            .filter_map(|note| ValueNote::parse(&config.key, &note.key))
+            .all(|note| note.author == ValueAuthor::Person),
+    });
+}
+
+impl ValueMemory {
+    /// Who decides about the value from now on.
+    fn next_author(&mut self, stored: &DynamicValue<'_>, intent: &str) -> ValueAuthor {
+        let last_intent = self.intent.replace(intent.to_owned());
+        let remembered = self.note.take();
+        let Some(value) = stored.value else { return ValueAuthor::Agent };
+
+        // If both the value and the settings have changed since the last observation, the settings count as newer.
+        let earlier_intent = last_intent.as_ref().or(stored.notes.first().map(|note| &note.intent));
+        let of_new_value = ValueNote::new(ValueAuthor::Person, earlier_intent.map_or(intent, String::as_str), value);
+        let known = stored.notes.iter().chain(&remembered).find(|note| note.is_about(value));
+
+        let note = self.note.insert(known.cloned().unwrap_or(of_new_value));
+        if note.intent == intent { note.author } else { ValueAuthor::Agent }
+    }
+}
+
+impl KeyChange {
+    /// `None` if Kafka has this value and its note already.
+    fn new(
+        key: &'static str,
+        stored: &DynamicValue<'_>,
+        value: Option<&str>,
+        author: ValueAuthor,
+        intent: &str,
+    ) -> Option<Self> {
+        let mut writes = BTreeMap::new();
+        if value != stored.value {
+            writes.insert(key.to_owned(), value.map(str::to_owned));
+        }
+
+        let note = value.map(|value| ValueNote::new(author, intent, value));
+        for outdated in stored.notes.iter().filter(|stored| Some(*stored) != note.as_ref()) {
+            writes.insert(outdated.name(key), None);
+        }
+        if let Some(note) = note.filter(|note| !stored.notes.contains(note)) {
+            writes.insert(note.name(key), Some("true".to_owned()));
+        }
+        (!writes.is_empty()).then_some(Self { key, writes })
+    }
+
+    pub fn has_new_value(&self) -> bool {
+        self.writes.contains_key(self.key)
+    }
+}
+
+/// A node never hides a value of the cluster, which is either a person's or from the newest settings.
+fn next_node_value(observed: &ObservedKey<'_>, wanted: &LiveValue) -> Option<String> {
+    let goal = observed.cluster.value.or(observed.resolve(wanted))?;
+    let next = observed.step_to(goal);
+    let without_own = observed.cluster.value.or(observed.at_start.as_deref());
+    (!is_same(Some(&next), without_own)).then_some(next)
+}
+
+/// A value of the cluster is replaced and not deleted, because the nodes would return to their outdated files meanwhile.
+fn cluster_change(observed: &ObservedKey<'_>, wanted: &LiveValue, author: ValueAuthor) -> Option<ClusterChange> {
+    let ObservedKey { key, cluster, .. } = observed;
+    let intent = note::intent(wanted);
+    let value = match author {
+        ValueAuthor::Person => cluster.value,
+        ValueAuthor::Agent => cluster.value.and(observed.resolve(wanted)),
+    };
+    if let Some(change) = KeyChange::new(key, cluster, value, author, &intent) {
+        let kind = if change.has_new_value() { ClusterChangeKind::NewValue } else { ClusterChangeKind::OnlyNotes };
+        return Some(ClusterChange { kind, change });
+    }
+
+    // With eligible leader replicas, Kafka refuses to delete that key (KIP-966).
+    if author == ValueAuthor::Person || *key == MIN_INSYNC_REPLICAS || !is_same(value, observed.at_start.as_deref()) {
+        return None;
+    }
+    Some(ClusterChange {
+        kind: ClusterChangeKind::CleanUp,
+        change: KeyChange::new(key, cluster, None, author, &intent)?,
+    })
+}
+
+/// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. After a restart, that
+/// happens with the size of a thread pool that is too far from the file.
+fn repair_plan(keys: &[(ObservedKey<'_>, &LiveValue)]) -> PropertyPlan {
+    let mut plan = PropertyPlan::default();
+    for (observed, wanted) in keys.iter().filter(|(observed, _)| observed.is_unapplied()) {
+        let key = observed.key;
+        let source = if observed.node.value.is_some() { ConfigSource::Node } else { ConfigSource::Cluster };
+        plan.unapplied.push((key, source));
+        plan.differing.push(key);
+
+        if observed.dynamic().is_some_and(|value| observed.step_to(value) != value) {
+            let next = next_node_value(observed, wanted);
+            plan.node.extend(KeyChange::new(
+                key,
+                &observed.node,
+                next.as_deref(),
+                ValueAuthor::Agent,
+                &note::intent(wanted),
+            ));
+        }
+    }
+    plan
+}
