@@ -46,8 +46,9 @@ impl ClusterObservation<'_> {
     fn check_files(&self, local: &NodeFiles<'_>, now: SystemTime, report: &mut DoctorReport) {
         let pod = local.pod.as_str();
         let agent = self.agents.iter().find(|agent| agent.pod == pod).and_then(|agent| agent.status.as_ref().ok());
+        let without_restart = properties::keys_without_pending_restart(local.inputs.cluster.kafka_version, agent);
         for file in &local.properties_files {
-            report.add_check(properties::evaluate(pod, file, agent));
+            report.add_check(properties::evaluate(pod, file, &without_restart));
         }
         report.all.extend(properties::unsigned_tokens(pod, &local.inputs.server_properties.lines));
         for stores in &local.stores {

@@ -115,7 +115,7 @@ impl ConfigWatch {
             && let Some(connection) = &mut self.connection
             && is_serving(context)
         {
-            let plan = self.plan.insert(self.planner.plan(&wanted.live, &self.configs));
+            let plan = self.plan.insert(self.planner.plan(context.channels.roles, &wanted.live, &self.configs));
             let RoundOutcome { has_written, obstacles } = properties::run_round(context, connection, plan).await;
             self.obstacles = obstacles;
             if has_written {

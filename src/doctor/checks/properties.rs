@@ -8,6 +8,7 @@ use crate::base::disk::FileContent;
 use crate::cluster::{PropertyDifference, PropertyLine};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::Snapshot;
+use crate::kafka::KafkaVersion;
 use crate::{cluster, kafka};
 
 /// The result of reading a file. `Debug` does not print the content.
@@ -48,8 +49,18 @@ pub(crate) fn unsigned_tokens(pod: &str, lines: &[PropertyLine]) -> Vec<DoctorFi
     findings.map(|found| checked.critical(found.reason, found.message).with_next(NextCommand::Explain)).collect()
 }
 
-/// `agent` is the status of the pod's agent, which has the keys that a restart would not change.
-pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot>) -> Vec<DoctorFinding> {
+/// The keys that a dynamic config overrides, and those that the pod's agent applies while Kafka runs.
+pub(crate) fn keys_without_pending_restart(version: KafkaVersion, agent: Option<&Snapshot>) -> Vec<String> {
+    let Some(snapshot) = agent else { return Vec::new() };
+    let mut keys = Vec::from_iter(snapshot.overridden_keys.iter().map(ToString::to_string));
+    if snapshot.properties.is_some() {
+        let live = cluster::keys_without_restart(version, snapshot.node.roles);
+        keys.extend(live.filter(|key| snapshot.changed_keys.iter().flatten().all(|pending| pending.as_str() != key)));
+    }
+    keys
+}
+
+pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, without_restart: &[String]) -> Vec<DoctorFinding> {
     let checked = CheckedObject::of_pod(DoctorArea::Files, pod, file.path.display());
     let (content, mode) = match &file.found {
         CheckedFile::Missing => {
@@ -72,7 +83,7 @@ pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, agent: Option<&Snapshot
         }
     };
     let mut differences = cluster::property_differences(&current, &file.wanted);
-    differences.retain(|difference| agent.is_none_or(|snapshot| !snapshot.is_overridden(&difference.key)));
+    differences.retain(|difference| !without_restart.contains(&difference.key));
     if differences.is_empty() {
         return findings;
     }
@@ -121,7 +132,7 @@ mod tests {
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
         let path = PathBuf::from("/run/kraftlet/server.properties");
         let file = PropertiesFile { path, wanted: wanted.to_vec(), found: found.clone(), holds_passwords };
-        let findings = evaluate("demo-0", &file, None);
+        let findings = evaluate("demo-0", &file, &[]);
         let got: Vec<(&str, Vec<&str>)> = findings
             .iter()
             .map(|one| (one.reason.as_str(), one.evidence.iter().map(|line| line.as_str()).collect()))

@@ -40,7 +40,6 @@ pub(crate) async fn run_round(
     let node_id = context.channels.node_id;
     let mut outcome = RoundOutcome::default();
 
-    // The cluster comes first, because a node that loses its own value falls back to that one.
     let approved = approved_changes(context, &plan.cluster, &mut outcome.obstacles).await;
     outcome.write(context, own, ConfigResource::Cluster, &approved).await;
     outcome.write(context, own, ConfigResource::Node(node_id), &plan.node).await;

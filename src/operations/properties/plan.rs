@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, LiveValues};
+use crate::cluster::{LiveValue, LiveValues, ProcessRoles};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::note;
 use crate::operations::properties::note::{NOTE_PREFIX, ValueAuthor, ValueNote};
@@ -64,7 +64,7 @@ struct ValueMemory {
 
 impl PropertyPlanner {
     /// `configs` are all keys of the node.
-    pub fn plan(&mut self, wanted: &LiveValues, configs: &[NodeConfig]) -> PropertyPlan {
+    pub fn plan(&mut self, roles: ProcessRoles, wanted: &LiveValues, configs: &[NodeConfig]) -> PropertyPlan {
         let keys =
             Vec::from_iter(wanted.iter().filter_map(|(key, value)| Some((ObservedKey::find(key, configs)?, value))));
         if keys.iter().any(|(observed, _)| observed.is_unapplied()) {
@@ -73,23 +73,40 @@ impl PropertyPlanner {
 
         let mut plan = PropertyPlan::default();
         for (observed, wanted) in &keys {
-            self.plan_key(observed, wanted, &mut plan);
+            self.plan_key(roles, observed, wanted, &mut plan);
         }
         plan
     }
 
-    fn plan_key(&mut self, observed: &ObservedKey<'_>, wanted: &LiveValue, plan: &mut PropertyPlan) {
+    fn plan_key(
+        &mut self,
+        roles: ProcessRoles,
+        observed: &ObservedKey<'_>,
+        wanted: &LiveValue,
+        plan: &mut PropertyPlan,
+    ) {
         let key = observed.key;
         let intent = note::intent(wanted);
         let node_author = self.of_node.entry(key).or_default().next_author(&observed.node, &intent);
-        let cluster_author = self.of_cluster.entry(key).or_default().next_author(&observed.cluster, &intent);
+        let mut cluster_author = self.of_cluster.entry(key).or_default().next_author(&observed.cluster, &intent);
+
+        // The settings of the brokers decide about a value of the cluster. For a dedicated controller, it is an override.
+        if roles.is_broker() {
+            plan.cluster.extend(cluster_change(observed, wanted, cluster_author));
+        } else if observed.cluster.value.is_some() {
+            cluster_author = ValueAuthor::Person;
+        }
+
+        // Without its own value, the node would use the outdated one of the cluster meanwhile.
+        if plan.cluster.iter().any(|planned| planned.change.key == key && planned.kind == ClusterChangeKind::NewValue) {
+            return plan.differing.push(key);
+        }
 
         let node_value = match node_author {
             ValueAuthor::Person => observed.node.value.map(str::to_owned),
             ValueAuthor::Agent => next_node_value(observed, wanted),
         };
         plan.node.extend(KeyChange::new(key, &observed.node, node_value.as_deref(), node_author, &intent));
-        plan.cluster.extend(cluster_change(observed, wanted, cluster_author));
 
         let is_by_hand = node_author == ValueAuthor::Person || cluster_author == ValueAuthor::Person;
         if !is_by_hand && observed.dynamic().is_some() {

@@ -8,6 +8,7 @@ mod ca_rotation;
 mod recovery;
 mod replacement;
 mod membership;
+mod live_properties;
 mod unattended;
 
 /// SplitMix64: the same numbers for the same seed, on any machine.
