@@ -40,6 +40,7 @@ use std::time::{Duration, SystemTime};
 use crate::base::Reason;
 use crate::base::network::PROBE_PATHS;
 use crate::base::reporting::rfc3339;
+use crate::cluster::ProcessRoles;
 use crate::health::snapshot::{ChannelKind, ChannelSnapshot, Snapshot};
 use crate::kafka::NodeId;
 use crate::quorum::{
@@ -152,23 +153,8 @@ pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     if let Some(outdated) = outdated_observation(snapshot) {
         return ProbeResult { probe: "readyz", checks: vec![outdated] };
     }
-    let (is_controller, is_broker) = (snapshot.node.roles.is_controller(), snapshot.node.roles.is_broker());
+
     let awaits_pods = snapshot.awaits_pods();
-    // By the table above: whether the controller and the broker must work; `None` if the node is never ready.
-    let required = match snapshot.quorum.as_ref().map(|quorum| quorum.state) {
-        _ if awaits_pods || snapshot.cannot_observe => Some((false, false)),
-        _ if !is_controller => Some((false, true)),
-        None => None,
-        // While the leader changes often, each leader still reports the status of this node.
-        Some(QuorumState::Healthy | QuorumState::Degraded | QuorumState::Unstable) => Some((true, is_broker)),
-        Some(
-            QuorumState::Unknown
-            | QuorumState::Forming
-            | QuorumState::MajorityLost
-            | QuorumState::Leaderless
-            | QuorumState::Wedged,
-        ) => is_broker.then_some((false, true)),
-    };
     let mut checks = Vec::new();
     if snapshot.cannot_observe || !snapshot.ports.is_empty() {
         checks.push(ports(snapshot, awaits_pods));
@@ -177,11 +163,50 @@ pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     if !snapshot.cannot_observe {
         checks.push(listeners(snapshot, awaits_pods, now));
     }
-    checks.push(quorum(snapshot, required.is_some()));
-    let (needs_controller, needs_broker) = required.unwrap_or_default();
-    checks.extend(needs_controller.then(|| controller(snapshot)));
-    checks.extend(needs_broker.then(|| broker(snapshot)));
+
+    let rule = readiness_rule(snapshot);
+    checks.push(quorum(snapshot, rule != ReadinessRule::Never));
+    if let ReadinessRule::NeedsWorking(roles) = rule {
+        checks.extend(roles.is_controller().then(|| controller(snapshot)));
+        checks.extend(roles.is_broker().then(|| broker(snapshot)));
+    }
     ProbeResult { probe: "readyz", checks }
+}
+
+/// What a node needs to be ready, beside its listeners.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReadinessRule {
+    ListenersSuffice,
+    NeedsWorking(ProcessRoles),
+    Never,
+}
+
+fn readiness_rule(snapshot: &Snapshot) -> ReadinessRule {
+    let roles = snapshot.node.roles;
+    if snapshot.awaits_pods() || snapshot.cannot_observe {
+        return ReadinessRule::ListenersSuffice;
+    }
+    if !roles.is_controller() {
+        return ReadinessRule::NeedsWorking(roles);
+    }
+
+    let Some(quorum) = &snapshot.quorum else { return ReadinessRule::Never };
+    match quorum.state {
+        // While the leader changes often, each leader still reports the status of this node.
+        QuorumState::Healthy | QuorumState::Degraded | QuorumState::Unstable => ReadinessRule::NeedsWorking(roles),
+        // Without a quorum, the broker of a combined node still serves the partitions that it leads.
+        QuorumState::Unknown
+        | QuorumState::Forming
+        | QuorumState::MajorityLost
+        | QuorumState::Leaderless
+        | QuorumState::Wedged => {
+            if roles.is_broker() {
+                ReadinessRule::NeedsWorking(ProcessRoles::Broker)
+            } else {
+                ReadinessRule::Never
+            }
+        }
+    }
 }
 
 /// The failed check if the agent's last observation of the quorum is not recent. Both times are from the agent's clock.

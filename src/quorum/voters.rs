@@ -31,73 +31,44 @@ pub struct LeaderReport {
     pub fetched: BTreeMap<NodeId, i64>,
 }
 
+/// What each row of a response is compared with.
+struct LeaderPosition {
+    leader: NodeId,
+    log_end_offset: Option<i64>,
+    high_watermark: Option<i64>,
+    /// The time of the response. DescribeQuorum version 0 has no timestamps, and then the offsets decide.
+    now_ms: Option<i64>,
+}
+
 impl LeaderReport {
     /// Evaluates a response; `None` if it names no leader or no voter, so that it allows no conclusion.
     pub fn of(info: &QuorumInfo, config: &NodeConfig) -> Option<Self> {
         let leader = info.leader_id.filter(|_| !info.voters.is_empty())?;
-        let rows = || info.voters.iter().chain(&info.observers);
-        let leaders_row = rows().find(|row| row.replica_id == leader);
-        let now_ms = response_time_ms(info);
+        let position = LeaderPosition::of(info, leader);
+
+        let mut voters = Vec::from_iter(info.voters.iter().map(|row| position.evaluate(row, config.fetch_timeout)));
+        voters.sort_by_key(|voter| voter.node_id);
+        voters.dedup_by_key(|voter| voter.node_id);
+
         // After a disk was replaced, the leader keeps the row of the old directory for 300 s: among the voters, or among
         // the observers once it was removed. So the latest fetch decides.
-        let voters = info.voters.iter().map(|row| (row, false));
-        let own_rows = voters.chain(info.observers.iter().map(|row| (row, true)));
-        let own_row = own_rows
-            .filter(|(row, _)| row.replica_id == config.node_id)
-            .max_by_key(|(row, _)| row.last_fetch_timestamp_ms);
-        let observer = own_row.filter(|(_, is_observer)| *is_observer);
-        let mut report = Self {
+        let own_rows = all_rows(info).filter(|row| row.replica_id == config.node_id);
+        let own_row = own_rows.max_by_key(|row| row.last_fetch_timestamp_ms);
+        let own_observer = own_row.filter(|row| info.observers.contains(row));
+
+        let running = all_rows(info).filter(|row| position.has_fetched(row, config.session_timeout));
+        let fetching = all_rows(info).filter(|row| position.has_fetched(row, config.fetch_timeout));
+        Some(Self {
             leader,
             epoch: info.leader_epoch,
             high_watermark: info.high_watermark,
-            log_end_offset: leaders_row.and_then(|row| row.log_end_offset),
-            voters: Vec::new(),
-            own_observer: None,
-            own_log_end_offset: own_row.and_then(|(row, _)| row.log_end_offset),
-            running: BTreeSet::new(),
-            fetched: BTreeMap::new(),
-        };
-        let is_fetching =
-            |row| report.evaluate_replica(row, now_ms, config.fetch_timeout).status != VoterStatus::Silent;
-        let fetching = rows().filter(|row| is_fetching(*row));
-        report.fetched = fetching.filter_map(|row| Some((row.replica_id, row.log_end_offset?))).collect();
-        let replicas = rows().map(|row| report.evaluate_replica(row, now_ms, config.session_timeout));
-        let running = replicas.filter(|replica| replica.status != VoterStatus::Silent);
-        report.running = running.map(|replica| replica.node_id).collect();
-        report.own_observer = observer.map(|(row, _)| report.evaluate_replica(row, now_ms, config.fetch_timeout));
-        report.voters =
-            info.voters.iter().map(|row| report.evaluate_replica(row, now_ms, config.fetch_timeout)).collect();
-        report.voters.sort_by_key(|voter| voter.node_id);
-        report.voters.dedup_by_key(|voter| voter.node_id);
-        Some(report)
-    }
-
-    /// Compares a row with the leader's. `now_ms` is the time of the response.
-    fn evaluate_replica(&self, row: &ReplicaState, now_ms: Option<i64>, fetch_timeout: Duration) -> QuorumVoter {
-        // A timestamp far in the leader's future proves no fetch.
-        let ago = |then_ms: Option<i64>| {
-            let ms = now_ms?.saturating_sub(then_ms?);
-            let distance = Duration::from_millis(ms.unsigned_abs());
-            if ms >= 0 { Some(distance) } else { (distance <= fetch_timeout).then_some(Duration::ZERO) }
-        };
-        let behind = self.log_end_offset.zip(row.log_end_offset).map(|(end, offset)| end.saturating_sub(offset));
-        let lag = behind.map(|lag| u64::try_from(lag).unwrap_or_default());
-        let last_fetch_ago = ago(row.last_fetch_timestamp_ms);
-        let is_recent = |ago: Option<Duration>| ago.is_some_and(|ago| ago <= fetch_timeout);
-        let (fetches, has_all) = if now_ms.is_some() {
-            (is_recent(last_fetch_ago), lag == Some(0) || is_recent(ago(row.last_caught_up_timestamp_ms)))
-        } else {
-            // DescribeQuorum version 0 has no timestamps, so the offsets decide.
-            let offsets = row.log_end_offset.zip(self.high_watermark);
-            (row.log_end_offset.is_some(), offsets.is_some_and(|(end, high_watermark)| end >= high_watermark))
-        };
-        let status = match (row.replica_id == self.leader, fetches, has_all) {
-            (true, _, _) => VoterStatus::Leader,
-            (false, false, _) => VoterStatus::Silent,
-            (false, true, true) => VoterStatus::CaughtUp,
-            (false, true, false) => VoterStatus::Behind,
-        };
-        QuorumVoter { node_id: row.replica_id, directory_id: row.directory_id, status, lag, last_fetch_ago }
+            log_end_offset: position.log_end_offset,
+            voters,
+            own_observer: own_observer.map(|row| position.evaluate(row, config.fetch_timeout)),
+            own_log_end_offset: own_row.and_then(|row| row.log_end_offset),
+            running: running.map(|row| row.replica_id).collect(),
+            fetched: fetching.filter_map(|row| Some((row.replica_id, row.log_end_offset?))).collect(),
+        })
     }
 
     pub fn voter(&self, node_id: NodeId) -> Option<&QuorumVoter> {
@@ -108,6 +79,69 @@ impl LeaderReport {
     pub fn describe_voters(&self) -> String {
         format!("leader {} lists voters {}", self.leader, join_ids(self.voters.iter().map(|voter| &voter.node_id)))
     }
+}
+
+impl LeaderPosition {
+    fn of(info: &QuorumInfo, leader: NodeId) -> Self {
+        let log_end_offset = all_rows(info).find(|row| row.replica_id == leader).and_then(|row| row.log_end_offset);
+        Self { leader, log_end_offset, high_watermark: info.high_watermark, now_ms: response_time_ms(info) }
+    }
+
+    fn evaluate(&self, row: &ReplicaState, timeout: Duration) -> QuorumVoter {
+        let status = if row.replica_id == self.leader {
+            VoterStatus::Leader
+        } else if !self.has_fetched(row, timeout) {
+            VoterStatus::Silent
+        } else if self.has_caught_up(row, timeout) {
+            VoterStatus::CaughtUp
+        } else {
+            VoterStatus::Behind
+        };
+        let last_fetch_ago = self.age(row.last_fetch_timestamp_ms, timeout);
+        QuorumVoter {
+            node_id: row.replica_id,
+            directory_id: row.directory_id,
+            status,
+            lag: self.lag(row),
+            last_fetch_ago,
+        }
+    }
+
+    /// The leader itself always counts.
+    fn has_fetched(&self, row: &ReplicaState, timeout: Duration) -> bool {
+        if row.replica_id == self.leader {
+            return true;
+        }
+        if self.now_ms.is_none() {
+            return row.log_end_offset.is_some();
+        }
+        self.age(row.last_fetch_timestamp_ms, timeout).is_some_and(|age| age <= timeout)
+    }
+
+    fn has_caught_up(&self, row: &ReplicaState, timeout: Duration) -> bool {
+        if self.now_ms.is_none() {
+            return row
+                .log_end_offset
+                .zip(self.high_watermark)
+                .is_some_and(|(end, high_watermark)| end >= high_watermark);
+        }
+        self.lag(row) == Some(0) || self.age(row.last_caught_up_timestamp_ms, timeout).is_some_and(|age| age <= timeout)
+    }
+
+    fn lag(&self, row: &ReplicaState) -> Option<u64> {
+        Some(u64::try_from(self.log_end_offset?.saturating_sub(row.log_end_offset?)).unwrap_or_default())
+    }
+
+    /// A timestamp that is more than `timeout` in the leader's future proves nothing.
+    fn age(&self, timestamp_ms: Option<i64>, timeout: Duration) -> Option<Duration> {
+        let age_ms = self.now_ms?.saturating_sub(timestamp_ms?);
+        let distance = Duration::from_millis(age_ms.unsigned_abs());
+        if age_ms >= 0 { Some(distance) } else { (distance <= timeout).then_some(Duration::ZERO) }
+    }
+}
+
+fn all_rows(info: &QuorumInfo) -> impl Iterator<Item = &ReplicaState> {
+    info.voters.iter().chain(&info.observers)
 }
 
 pub fn join_ids<'a>(node_ids: impl IntoIterator<Item = &'a NodeId>) -> String {

@@ -79,51 +79,63 @@ struct QuorumLoop {
 /// Never returns. `prestop_calls` is notified by each preStop call.
 pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<StopCheck>>, prestop_calls: Arc<Notify>) {
     let heartbeat = context.state.watchdog.watch_loop("quorum", HEARTBEAT_TIMEOUT, Instant::now());
-    let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
-    let controllers = context.controllers();
-    let mut state = QuorumLoop {
-        // Until the disk was read, nothing shows that the quorum is still forming.
-        evaluator: QuorumEvaluator::new(NodeConfig {
-            formed: context.inputs.is_some(),
-            ..controllers.node_config.clone()
-        }),
-        controllers,
-        endpoints: ClusterEndpoints::default(),
-        controller_observer: QuorumPoller::default(),
-        broker_observer: BrokerPoller::default(),
-        disk_task: BackgroundTask::default(),
-        durable_ends: DurableEnds::default(),
-        partitions: PartitionWatch::new(config_tool(&context).to_brokers),
-        stop_check,
-        handover: HandoverLimit::default(),
-        voter_changes: VoterChanges::default(),
-        upgrade: UpgradeCheck::default(),
-        kafka: ListenerState::Unknown,
-        ports: Vec::new(),
-        round: 0,
-    };
+    let mut state = QuorumLoop::new(&context, stop_check);
     loop {
         heartbeat.record(Instant::now());
         state.refresh_config(&context).await;
-        state.observe(&context).await;
+
+        state.observe_quorum(&context).await;
+        state.observe_broker(&context).await;
         state.observe_ports(&context).await;
         state.observe_partitions(&context).await;
+
         state.advance_shutdown(&context);
         state.publish(&context.publisher);
-        state.round = state.round.wrapping_add(1);
-        let next = Instant::now() + state.interval() + offset;
+        state.wait_for_next_round(&context, &prestop_calls).await;
+    }
+}
+
+impl QuorumLoop {
+    fn new(context: &SidecarContext, stop_check: Rc<RefCell<StopCheck>>) -> Self {
+        let controllers = context.controllers();
+        Self {
+            // Until the disk was read, nothing shows that the quorum is still forming.
+            evaluator: QuorumEvaluator::new(NodeConfig {
+                formed: context.inputs.is_some(),
+                ..controllers.node_config.clone()
+            }),
+            controllers,
+            endpoints: ClusterEndpoints::default(),
+            controller_observer: QuorumPoller::default(),
+            broker_observer: BrokerPoller::default(),
+            disk_task: BackgroundTask::default(),
+            durable_ends: DurableEnds::default(),
+            partitions: PartitionWatch::new(config_tool(context).to_brokers),
+            stop_check,
+            handover: HandoverLimit::default(),
+            voter_changes: VoterChanges::default(),
+            upgrade: UpgradeCheck::default(),
+            kafka: ListenerState::Unknown,
+            ports: Vec::new(),
+            round: 0,
+        }
+    }
+
+    /// The first preStop call ends the wait. Further calls do not.
+    async fn wait_for_next_round(&mut self, context: &SidecarContext, prestop_calls: &Notify) {
+        self.round = self.round.wrapping_add(1);
+        let offset = OFFSET_STEP * (context.channels.node_id.get().unsigned_abs() % OFFSETS);
+        let next = Instant::now() + self.interval() + offset;
+
         if timeout_at(next.into(), prestop_calls.notified()).await.is_ok() {
-            let previous = state.shutdown();
-            state.enter_phase(&context.publisher, previous.announce(steady_now()), &[]);
-            // The first preStop call triggers an observation at once. Further calls wait for the next regular one.
+            let previous = self.shutdown();
+            self.enter_phase(&context.publisher, previous.announce(steady_now()), &[]);
             if previous != ShutdownPhase::NotAnnounced {
                 sleep_until(next.into()).await;
             }
         }
     }
-}
 
-impl QuorumLoop {
     /// Reads again what can change while the agent runs: the installed certificates, the nodes in the settings, and the
     /// metadata log.
     async fn refresh_config(&mut self, context: &SidecarContext) {
@@ -140,6 +152,7 @@ impl QuorumLoop {
             // In the background, because a disk may hang.
             self.disk_task.start(spawn_blocking(move || log_dir.map(observe).unwrap_or_default()));
         }
+
         let controllers = context.controllers();
         if !Rc::ptr_eq(&controllers, &self.controllers) {
             self.evaluator.config.controllers.clone_from(&controllers.node_config.controllers);
@@ -151,6 +164,7 @@ impl QuorumLoop {
         }
         self.evaluator.config.is_optional = self.controllers.node_config.is_optional;
         self.evaluator.config.is_draining = self.controllers.is_draining();
+
         let is_incomplete = self.endpoints.controllers.is_empty() || self.evaluator.history.leaderless_since.is_some();
         if is_incomplete || self.round.is_multiple_of(REFRESH_ROUNDS) {
             self.endpoints.refresh(context);
@@ -168,7 +182,7 @@ impl QuorumLoop {
     }
 
     /// Also returns the index of this node's own controller in the observation.
-    async fn observe_controllers(&mut self) -> (QuorumObservation, Option<usize>) {
+    async fn query_controllers(&mut self) -> (QuorumObservation, Option<usize>) {
         let config = &self.evaluator.config;
         let is_own = |node_id| config.roles.is_controller() && node_id == Some(config.node_id);
         if let Some(obstacle) = self.evaluator.access.as_ref().and_then(|access| access.controllers.as_ref()) {
@@ -201,6 +215,7 @@ impl QuorumLoop {
         if !may_await_pods && !has_obstacle && !needs_state {
             return self.ports.clear();
         }
+
         self.ports = check_ports(&context.channels.listeners, QUERY_TIMEOUT).await;
         if needs_state {
             let is_open = self.ports.iter().any(|port| port.error.is_none());
@@ -208,11 +223,12 @@ impl QuorumLoop {
         }
     }
 
-    async fn observe(&mut self, context: &Rc<SidecarContext>) {
-        let (node_id, roles) = (self.evaluator.config.node_id, self.evaluator.config.roles);
+    async fn observe_quorum(&mut self, context: &Rc<SidecarContext>) {
+        let NodeConfig { node_id, roles, .. } = self.evaluator.config;
+
         // The observations of the own listener are compared with the times of files, so they have the wall clock's time.
         let queried_at = SystemTime::now();
-        let (observation, own_index) = self.observe_controllers().await;
+        let (observation, own_index) = self.query_controllers().await;
         let own_listener = OwnListenerObservation::of_controller(&observation, own_index, queried_at);
         if roles.is_controller() {
             self.kafka = own_listener.state;
@@ -220,6 +236,7 @@ impl QuorumLoop {
         if !roles.is_broker() {
             context.state.own_listener.send_replace(Some(own_listener));
         }
+
         self.evaluator.history.own_controller_accepts =
             self.ports.iter().any(|port| port.is_for_controllers && port.error.is_none());
         self.evaluator.record_controllers(&observation);
@@ -227,6 +244,8 @@ impl QuorumLoop {
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
             context.state.running_observers.send_replace(membership::fetching_controllers(info).collect());
         }
+
+        // Only the agent of the leader changes the voters, and checks for an unfinished upgrade.
         let leader = own_index.and_then(|index| {
             let info = observation.controllers.get(index)?.response.leader_info()?;
             // At an outdated address of this pod, another node may respond, which has its own agent.
@@ -235,19 +254,26 @@ impl QuorumLoop {
         });
         self.voter_changes.advance(context, leader).await;
         self.upgrade.advance(context, leader).await;
+    }
+
+    async fn observe_broker(&mut self, context: &SidecarContext) {
+        let NodeConfig { node_id, roles, .. } = self.evaluator.config;
         let is_unfenced = self.evaluator.broker.as_ref().is_some_and(|one| one.status == BrokerStatus::Unfenced);
-        if roles.is_broker() && (!is_unfenced || self.round.is_multiple_of(BROKER_ROUNDS)) {
-            let peer_brokers = self.endpoints.peer_brokers(self.round / BROKER_ROUNDS);
-            let own_broker = self.endpoints.own_broker.as_ref();
-            let queried_at = SystemTime::now();
-            let observation = self.broker_observer.observe(node_id, own_broker, &peer_brokers, QUERY_TIMEOUT).await;
-            let own_listener = OwnListenerObservation { at: queried_at, state: observation.own_listener };
-            if !roles.is_controller() {
-                self.kafka = own_listener.state;
-            }
-            context.state.own_listener.send_replace(Some(own_listener));
-            self.evaluator.record_broker(&observation);
+        if !roles.is_broker() || (is_unfenced && !self.round.is_multiple_of(BROKER_ROUNDS)) {
+            return;
         }
+
+        let peer_brokers = self.endpoints.peer_brokers(self.round / BROKER_ROUNDS);
+        let own_broker = self.endpoints.own_broker.as_ref();
+        let queried_at = SystemTime::now();
+        let observation = self.broker_observer.observe(node_id, own_broker, &peer_brokers, QUERY_TIMEOUT).await;
+
+        let own_listener = OwnListenerObservation { at: queried_at, state: observation.own_listener };
+        if !roles.is_controller() {
+            self.kafka = own_listener.state;
+        }
+        context.state.own_listener.send_replace(Some(own_listener));
+        self.evaluator.record_broker(&observation);
     }
 
     async fn observe_partitions(&mut self, context: &SidecarContext) {
@@ -269,6 +295,7 @@ impl QuorumLoop {
         } else {
             QueriedPeers::NotListed
         };
+
         let joint_stop = self.stop_check.borrow().joint_stop(&self.controllers.nodes);
         let may_stop = may_release(&stop, peers, joint_stop);
         let mut phase = self.shutdown().with_blockers(&stop.blockers);
@@ -278,6 +305,7 @@ impl QuorumLoop {
         if phase.released_at().is_none() {
             self.handover.is_joint_stop = joint_stop.is_some();
         }
+
         let rank = self.controllers.nodes.iter().filter(|node| node.node_id < self.evaluator.config.node_id).count();
         let timeouts = context.shutdown_timeouts.staggered(&stop.blockers, rank);
         let phase = phase.after_observation(may_stop, self.kafka, timeouts, steady_now());
@@ -319,6 +347,7 @@ impl QuorumLoop {
         let log_ends = self.durable_ends.record(evaluator.history.current_report(), &evaluator.history.timeline);
         let mut current = quorum_conditions(evaluator);
         current.extend(self.voter_changes.condition(steady_now()));
+
         let mut previous = None;
         publisher.update(|snapshot| {
             let step = snapshot.clock_step;
@@ -340,6 +369,7 @@ impl QuorumLoop {
             snapshot.unfinished.feature_upgrade = self.upgrade.state.is_unfinalized;
             snapshot.observed_at = Some(SystemTime::now());
         });
+
         if let Some(quorum) = &evaluator.quorum {
             log_quorum_change(publisher, previous.as_ref(), quorum);
         }

@@ -1,6 +1,5 @@
 //! The renewal loop of one certificate. It executes the actions of the state machine in
-//! `src/certificates/renewal/mod.rs`, feeds the
-//! results back, and publishes the state.
+//! `src/certificates/renewal/mod.rs`, feeds the results back, and publishes the state.
 //!
 //! This file does I/O.
 
@@ -48,83 +47,135 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Several times the interval above.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 
-type RunningTask<'a> = Pin<Box<dyn Future<Output = (u64, TaskResult)> + 'a>>;
+struct RenewalLoop<'a> {
+    executor: &'a RenewalExecutor,
+    policy: RenewalPolicy,
+    /// It ends with the event `TaskEnded`. If no task runs, it never ends.
+    task: Pin<Box<dyn Future<Output = RenewalEvent> + 'a>>,
+    orders: mpsc::Receiver<CertificateOrder>,
+    open_orders: OpenOrders,
+    files: FileWatch,
+    trust: RotationPlanner,
+    revocation: RevocationWatch,
+    peer_cas: PeerCaWatch,
+    failures: RenewalErrorLog,
+    /// Stores that others write may have changed while no agent was running.
+    must_check_source: bool,
+}
 
 /// Renews one certificate. Never returns.
 pub(crate) async fn run(
     world: impl RenewalEnvironment,
     context: Rc<SidecarContext>,
     stores: Rc<dyn CertificateStores>,
-    mut orders: mpsc::Receiver<CertificateOrder>,
+    orders: mpsc::Receiver<CertificateOrder>,
 ) {
     let executor = RenewalExecutor::new(context, stores);
-    let policy = policy(&executor);
-    let mut state = initial_state(&executor);
-    let mut trust = RotationPlanner::start();
-    let mut revocation = RevocationWatch::new(&executor.context.state);
-    let mut peer_cas = PeerCaWatch::new(executor.context.state.doubtful_certificates.subscribe());
-    let mut open_orders = OpenOrders::default();
-    let mut failures = RenewalErrorLog::default();
-    let mut working: RunningTask<'_> = Box::pin(pending());
-    let mut files = FileWatch::new(executor.stores.source_files());
-    let mut event = RenewalEvent::Tick;
-    // Stores that others write may have changed while no agent was running.
-    let mut check_source_first = policy.issuance == LeafIssuance::External;
     let heartbeat = executor.context.state.watchdog.watch_loop("renewal", HEARTBEAT_TIMEOUT, Instant::now());
+    let mut renewal = RenewalLoop::new(&executor, orders);
+    let mut state = initial_state(&executor);
+    let mut event = RenewalEvent::Tick;
     loop {
         heartbeat.record(Instant::now());
-        let previous = state.last_renewal.clone();
-        let (next, action) = certificates::step_renewal(&policy, state, event, world.now());
-        state = next;
+        let (next_state, action) = renewal.step_and_publish(state, event, world.now());
+        state = next_state;
+
+        let longest_wait = renewal.start(action, &state, &world);
+        event = renewal.next_event(&state, longest_wait).await;
+    }
+}
+
+impl<'a> RenewalLoop<'a> {
+    fn new(executor: &'a RenewalExecutor, orders: mpsc::Receiver<CertificateOrder>) -> Self {
+        let policy = policy(executor);
+        Self {
+            executor,
+            must_check_source: policy.issuance == LeafIssuance::External,
+            policy,
+            task: Box::pin(pending()),
+            orders,
+            open_orders: OpenOrders::default(),
+            files: FileWatch::new(executor.stores.source_files()),
+            trust: RotationPlanner::start(),
+            revocation: RevocationWatch::new(&executor.context.state),
+            peer_cas: PeerCaWatch::new(executor.context.state.doubtful_certificates.subscribe()),
+            failures: RenewalErrorLog::default(),
+        }
+    }
+
+    fn step_and_publish(
+        &mut self,
+        state: RenewalState,
+        event: RenewalEvent,
+        now: SystemTime,
+    ) -> (RenewalState, RenewalAction) {
+        let earlier_renewal = state.last_renewal.clone();
+        let (state, action) = certificates::step_renewal(&self.policy, state, event, now);
+
+        // The state has only fingerprints. The executor has the keys, and drops one that will not be installed.
         if !state.has_fetched_leaf() {
-            executor.fetched.replace(None);
+            self.executor.fetched.replace(None);
         }
-        executor.verified_leaf.set(state.last_verified.map(|leaf| leaf.fingerprint));
-        let outcome = state.last_renewal.as_ref().filter(|last| Some(*last) != previous.as_ref());
-        publish_renewal::publish(&executor, &policy, &state, outcome, &mut failures);
-        open_orders.report_progress(&executor, &state, outcome);
-        let until = match action {
+        self.executor.verified_leaf.set(state.last_verified.map(|leaf| leaf.fingerprint));
+
+        let just_ended = if state.last_renewal == earlier_renewal { None } else { state.last_renewal.as_ref() };
+        publish_renewal::publish(self.executor, &self.policy, &state, just_ended, &mut self.failures);
+        self.open_orders.report_progress(self.executor, &state, just_ended);
+        (state, action)
+    }
+
+    /// Starts the task of an action, or cancels one that the state has given up. Returns the time until the next `Tick`.
+    fn start(&mut self, action: RenewalAction, state: &RenewalState, world: &'a impl RenewalEnvironment) -> Duration {
+        let wait = match action {
             RenewalAction::Run { number, task, time_limit } => {
-                let result = world.execute(&executor, task);
-                working = Box::pin(async move { (number, result.await) });
-                world.now() + time_limit
+                let result = world.execute(self.executor, task);
+                self.task = Box::pin(async move { RenewalEvent::TaskEnded(number, result.await) });
+                time_limit
             }
-            RenewalAction::Wait { until } => until,
+            RenewalAction::Wait { until } => until.duration_since(world.now()).unwrap_or_default(),
         };
+
         if state.running().is_none() {
-            working = Box::pin(pending());
+            self.task = Box::pin(pending());
         }
-        let wait = until.duration_since(world.now()).unwrap_or_default().min(CLOCK_CHECK_INTERVAL);
-        if std::mem::take(&mut check_source_first) {
-            event = RenewalEvent::SourceChanged;
-            continue;
+        wait.min(CLOCK_CHECK_INTERVAL)
+    }
+
+    /// All triggers of the state machine. A certificate that has become due is found at a `Tick`.
+    async fn next_event(&mut self, state: &RenewalState, longest_wait: Duration) -> RenewalEvent {
+        if std::mem::take(&mut self.must_check_source) {
+            return RenewalEvent::SourceChanged;
         }
-        event = tokio::select! {
-            (number, result) = &mut working => {
-                working = Box::pin(pending());
-                if result == TaskResult::Verified {
-                    trust.plan_now();
+
+        tokio::select! {
+            ended = &mut self.task => {
+                self.task = Box::pin(pending());
+                if matches!(ended, RenewalEvent::TaskEnded(_, TaskResult::Verified)) {
+                    self.trust.plan_now();
                 }
-                RenewalEvent::TaskEnded(number, result)
+                ended
             }
-            () = sleep(wait) => RenewalEvent::Tick,
-            () = files.wait_for_change() => {
-                // If a folder was replaced, the old watch follows the deleted one.
-                files = FileWatch::new(executor.stores.source_files());
-                trust.plan_now();
-                peer_cas.end_pause();
-                // A failure with the new files is logged even if it has the same reason as one before.
-                failures = RenewalErrorLog::default();
-                RenewalEvent::SourceChanged
+            () = sleep(longest_wait) => RenewalEvent::Tick,
+            () = self.files.wait_for_change() => self.after_changed_files(),
+            Some(order) = self.orders.recv() => {
+                self.trust.plan_now();
+                self.open_orders.accept(self.executor, order)
             }
-            Some(order) = orders.recv() => {
-                trust.plan_now();
-                open_orders.accept(&executor, order)
-            }
-            () = revocation.wait_until_revoked(state.installed) => RenewalEvent::Ordered,
-            () = peer_cas.wait_until_due(executor.name()) => RenewalEvent::PeerHasOtherCa,
-            trust_event = trust.next_event(&executor) => trust_event,
-        };
+            () = self.revocation.wait_until_revoked(state.installed) => RenewalEvent::Ordered,
+            () = self.peer_cas.wait_until_due(self.executor.name()) => RenewalEvent::PeerHasOtherCa,
+            trust_event = self.trust.next_event(self.executor) => trust_event,
+        }
+    }
+
+    fn after_changed_files(&mut self) -> RenewalEvent {
+        // If a folder was replaced, the old watch follows the deleted one.
+        self.files = FileWatch::new(self.executor.stores.source_files());
+        self.trust.plan_now();
+        self.peer_cas.end_pause();
+
+        // A failure with the new files is logged even if it has the same reason as one before.
+        self.failures = RenewalErrorLog::default();
+        RenewalEvent::SourceChanged
     }
 }
 
