@@ -47,6 +47,7 @@
 //! |---|---|
 //! | [`cluster`] | the settings, the cluster that they describe, its images, and the properties of each node |
 //! | [`workloads`] | pods and StatefulSets, and which container is Kafka |
+//! | [`manifest`] | the objects and the settings in a file with manifests |
 //! | [`storage`] | the observed and the desired log directories, and the steps that format them |
 //! | [`certificates`] | certificate sources, preflight checks, installation, renewal and CA rotation |
 //! | [`reload`] | the TLS channels of a node, how they reload their stores, and how a reload is verified |
@@ -55,13 +56,13 @@
 //! | [`quorum`] | observations of controllers, brokers and partitions, their evaluation, and whether a node may stop |
 //! | [`health`] | the snapshot of a node, and its probes, metrics and status |
 //! | [`agent_api`] | the agent's HTTP routes, orders, server, client and page |
-//! | [`inject`] | the changes to pods and manifests |
 //! | [`program`] | exit codes, log, Events and the HTTPS server, which the programs share |
 //! | [`node`] | the inputs, certificates and storage of this node, which `init`, sidecar and doctor share |
 //! | [`agent`] | the context that the loops of the sidecar share |
 //!
 //! | operations | content |
 //! |---|---|
+//! | [`inject`] | the changes to pods and manifests |
 //! | [`diagnosis`] | the findings of `doctor`, and their reduction to causes |
 //! | [`on_call`] | the status table and the orders of both command lines |
 //! | [`session`] | the connection of a command of `kubectl kraftlet` to a cluster |
@@ -73,6 +74,7 @@
 //! | [`operations::properties`] | the properties that change without a restart |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
 //! | [`operations::rotation`] | the rotation of a CA on call |
+//! | [`operations::life`] | the commands that stop, start, enlarge and remove a cluster |
 //!
 //! | programs | content |
 //! |---|---|
@@ -106,7 +108,7 @@
 //!    first moves an older metadata log aside (`src/operations/recovery/node_start.rs`).
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
 //!    two commands delete a volume: `replace` while other nodes have its data (`src/operations/replacement`), and `remove`
-//!    after its cluster is uninstalled (`src/plugin/life`).
+//!    after its cluster is uninstalled (`src/operations/life`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`).
@@ -120,15 +122,33 @@
 //! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another agent,
 //!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
 //!
-//! # From a changed Secret to the new leaf
+//! # From a pod to its injection
 //!
-//! 1. `src/sidecar/tls/file_watch.rs`: `FileWatch::wait_for_change` returns when the kubelet has replaced the mounted
-//!    files.
-//! 2. `src/sidecar/tls/renewal_loop.rs`: `run` passes the event `SourceChanged` to [`certificates::step_renewal`]. It
-//!    returns the task `Fetch` at the time for this node (`src/certificates/schedule.rs`), then one task after the
-//!    other.
+//! 1. `src/webhook/handler.rs` gets the API server's review of a new pod. [`inject::requested_injection`] reads its
+//!    annotations, and `src/webhook/settings_reader.rs` the ConfigMap that they name.
+//! 2. `manage` in `src/inject/plan.rs` checks the pod against the settings. It then adds the volumes, Kafka's command, probe
+//!    and preStop hook, and the agent's two containers.
+//! 3. [`inject::render_review`] returns these changes as a JSON patch, or the refusal.
+//!
+//! # From a pod's name to a formatted disk
+//!
+//! [`init::run`] has these steps:
+//!
+//! 1. [`node::read_with_settings`] reads the settings and the pod's name. [`Cluster::node`](cluster::Cluster::node) finds
+//!    the pool of its StatefulSet. The pool has the roles, and gives the node id for the ordinal.
+//!    [`cluster::node_properties()`] builds and checks the lines of `server.properties`.
+//! 2. `InitPlanner::plan` in `src/init/plan.rs` observes the log directories, and gets the certificates.
+//! 3. `plan` in `src/init/storage.rs` queries the other nodes if a disk is empty. [`storage::plan_storage`] then decides for
+//!    each directory: keep it, format it, or refuse.
+//! 4. [`base::disk::apply`] writes the stores and the properties, and formats the directories last.
+//!
+//! # From a due certificate to a verified reload
+//!
+//! 1. `src/sidecar/tls/renewal_loop.rs`: `next_event` waits for the time of the renewal (`src/certificates/schedule.rs`),
+//!    for a changed Secret, or for an order.
+//! 2. [`certificates::step_renewal`] takes that event. It returns the task `Fetch`, and then one task after the other.
 //! 3. `src/sidecar/tls/renewal_executor.rs`: `RenewalExecutor::execute` executes each task:
-//!    - `Fetch`: `src/certificates/sources/mounted.rs` reads key, chain and trust anchors.
+//!    - `Fetch`: a file in `src/certificates/sources` gets key, chain and trust anchors.
 //!    - `Preflight`: `preflight` in `src/certificates/preflight.rs` checks them against the requirements of Kafka.
 //!    - `CheckPeers`: [`certificates::next_rotation_step`] decides whether the peers trust the new leaf.
 //!    - `Install`: [`certificates::install_steps`] plans the new files, [`base::disk::apply`] writes them.
@@ -172,6 +192,7 @@ pub mod kubernetes;
 // The node
 pub mod cluster;
 pub mod workloads;
+pub mod manifest;
 pub mod storage;
 pub mod certificates;
 pub mod reload;
@@ -180,12 +201,12 @@ pub mod state;
 pub mod quorum;
 pub mod health;
 pub mod agent_api;
-pub mod inject;
 pub mod program;
 pub mod node;
 pub mod agent;
 
 // Operations, after what they share with doctor and plugin
+pub mod inject;
 pub mod diagnosis;
 pub mod on_call;
 pub mod session;

@@ -12,5 +12,5 @@ pub(crate) use fault_stage::{FaultStage, FindingRank};
 pub(crate) use finding::CheckedObject;
 pub use finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 pub(crate) use log_line::{end_without_secrets, without_secrets};
-pub use next_command::{DoctorLocation, ShellQuoted};
+pub use next_command::DoctorLocation;
 pub use report::DoctorReport;

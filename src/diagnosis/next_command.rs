@@ -2,9 +2,7 @@
 //!
 //! A person needs kubectl to run the doctor in a pod. On a machine with all nodes there is only kraftlet itself.
 
-use std::fmt;
-
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, ShellQuoted};
 use crate::diagnosis::finding::NextCommand;
 
 /// Where the doctor runs. The commands depend on it.
@@ -17,9 +15,6 @@ pub enum DoctorLocation {
     /// Outside the cluster, with the kubectl flags for context and namespace. Each flag has a leading space.
     Cluster { flags: String, cluster: String },
 }
-
-/// A shell argument, quoted if necessary.
-pub struct ShellQuoted<'a>(pub &'a str);
 
 impl DoctorLocation {
     /// The command to run here. `pod` is the affected pod.
@@ -94,17 +89,6 @@ impl DoctorLocation {
 fn log_command(pod: &str, container: &BoundedText, is_previous: bool, flags: &str) -> String {
     let previous = if is_previous { " --previous" } else { "" };
     format!("kubectl logs {} --container {}{previous}{flags}", ShellQuoted(pod), ShellQuoted(container.as_str()))
-}
-
-impl fmt::Display for ShellQuoted<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@%+,".contains(&byte);
-        if !self.0.is_empty() && self.0.bytes().all(is_plain) {
-            f.write_str(self.0)
-        } else {
-            write!(f, "'{}'", self.0.replace('\'', r"'\''"))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
+use crate::base::reporting::ShellQuoted;
 use crate::base::{Reason, Severity};
 use crate::cluster::ClusterIdentity;
-use crate::diagnosis::ShellQuoted;
 use crate::init::storage::has_records;
 use crate::kafka::{ClusterId, MetaProperties};
 use crate::node::NodeInputs;

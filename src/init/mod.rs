@@ -9,6 +9,10 @@ mod storage;
 mod advice;
 mod explain;
 mod jmx_exporter;
+mod run_files;
+mod certificates;
+mod plan;
+mod summary;
 
 pub use explain::{ExplainArgs, explain, lines_to_json, render_ignored_lines, render_lines};
 
@@ -17,21 +21,15 @@ use std::time::Instant;
 
 use clap::Args;
 
-use crate::base::disk::DiskStep;
-use crate::base::reporting::rfc3339;
-use crate::base::yaml::YamlNode;
-use crate::base::{Finding, Reason, Severity, disk};
-use crate::cluster::{ConfiguredSource, PropertyLine, SECRETS_FILE};
+use crate::base::{Finding, Reason, disk};
 use crate::init::advice::RefusedStart;
-use crate::node::{
-    ACCEPTED_SETTINGS_FILE, AcceptedSettings, CertificateProvisioner, CheckedCertificate, DiskOrigin, InputArgs,
-    NodeInputs, lock,
-};
-use crate::operations::access;
+use crate::init::plan::{InitPlan, InitPlanner};
+use crate::init::run_files::FOLDER_MODE;
+use crate::node::{DiskOrigin, InputArgs, NodeInputs, lock};
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
-use crate::storage::{ClusterFormation, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
-use crate::{certificates, cluster, node};
+use crate::storage::{ClusterFormation, DesiredStorage, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
+use crate::{cluster, node};
 
 /// Write server.properties, format the log directories and install the certificates of this pod.
 #[derive(Debug, Args)]
@@ -55,146 +53,81 @@ pub struct InitArgs {
     jmx_exporter: Option<PathBuf>,
 }
 
-struct InitPlan {
-    storage: StoragePlan,
-    certificates: Vec<CheckedCertificate>,
-    revocation_notes: Vec<String>,
-    steps: Vec<DiskStep>,
-}
-
-/// The properties contain no secrets. All containers of the pod may read them.
-const PROPERTIES_MODE: u32 = 0o644;
-
-/// Passwords are readable for the owner and for the pod's group, because Kafka may run as another user of the group.
-const SECRETS_MODE: u32 = 0o440;
-
-const SCRIPT_MODE: u32 = 0o755;
-
-const FOLDER_MODE: u32 = 0o755;
-
-/// Executes the plan and returns the lines to print.
+/// Prepares the node of this pod, and returns the lines to print.
 pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
+    let begun = Instant::now();
     let (mut inputs, settings) = node::read_with_settings(&args.inputs)?;
-    // First, because a recovery may move the metadata log.
+
+    // This check comes first, because the recovery of a quorum may move the metadata log.
     storage::check_unlocked(&inputs)?;
     let wanted = node::required_storage(&inputs)?;
     let origin = DiskOrigin::read(&wanted.metadata_log_dir, &inputs.cluster_id);
-    inputs.needs_existing_ca = match &origin {
-        Some(origin) => origin.shows_signer_ca(&inputs),
-        // The nodes with data know whether there was a CA, so one with an empty disk must not be the first to get one.
-        None => wanted.formation == ClusterFormation::Formed && !wanted.metadata_log_dir.join(META_PROPERTIES).exists(),
+    require_ca_of_disk(&mut inputs, origin.as_ref(), &wanted);
+
+    let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin.clone())?;
+    recovery.prepare(&mut inputs).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
+
+    let planner = InitPlanner {
+        inputs: &inputs,
+        settings: &settings,
+        settings_file: &args.inputs.settings,
+        engine_jar: args.engine_jar.as_deref(),
+        jmx_exporter: args.jmx_exporter.as_deref(),
+        recovery: &recovery,
     };
-    inputs.ca_revisions = origin.as_ref().map(|origin| origin.ca_revisions(&inputs)).unwrap_or_default();
-    let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin)?;
-    let result = recovery.prepare(&mut inputs).and_then(|()| plan_and_apply(args, &inputs, &settings, &recovery));
-    let mut lines = result.map_err(|error| {
-        recovery.log_disk_report(inputs.cluster.formed, &error);
-        let found = &node::observe_storage(&wanted);
-        let notes = RefusedStart { inputs: &inputs, found, noted_recovery: recovery.noted_record() }.notes(&error);
-        error.with_notes(notes)
-    })?;
-    lines.extend(DiskOrigin::update(&wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
+    let plan = plan_and_apply(&planner).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
+
+    let mut lines = summary::summary(&inputs, &plan, begun.elapsed());
+    lines.extend(DiskOrigin::update(origin.as_ref(), &wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
     Ok(lines)
 }
 
-fn plan_and_apply(
-    args: &InitArgs,
-    inputs: &NodeInputs,
-    settings: &YamlNode,
-    recovery: &NodeRecovery,
-) -> Result<Vec<String>, CommandError> {
-    let begun = Instant::now();
-    let run_folder = &inputs.run_folder;
-    let plan = || plan(inputs, settings, args, recovery);
-    let (_lock, prepared) = if run_folder.exists() {
-        (lock(run_folder)?, plan()?)
-    } else {
-        // Plan first: creating the folder, which is needed for the lock, is already a change.
-        let prepared = plan()?;
-        disk::apply(&disk::create_dir_steps(run_folder, FOLDER_MODE))?;
-        let lock = lock(run_folder)?;
-        // A concurrent run may have created the folder and finished already. Then the plan is outdated.
-        let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
-        (lock, if is_unused { prepared } else { plan()? })
+/// If the cluster has run, the signer must give this node neither a new CA nor one that a rotation has retired.
+fn require_ca_of_disk(inputs: &mut NodeInputs, origin: Option<&DiskOrigin>, wanted: &DesiredStorage) {
+    inputs.needs_existing_ca = match origin {
+        Some(origin) => origin.shows_signer_ca(inputs),
+        // The nodes with data know whether there was a CA, so one with an empty disk must not be the first to get one.
+        None => wanted.formation == ClusterFormation::Formed && !wanted.metadata_log_dir.join(META_PROPERTIES).exists(),
     };
-    check_still_unformatted(&prepared.storage)?;
-    disk::apply(&prepared.steps)?;
-    recovery.finish()?;
-    Ok(summary(inputs, &prepared, begun))
+    inputs.ca_revisions = origin.map(|origin| origin.ca_revisions(inputs)).unwrap_or_default();
 }
 
-/// Observes the node and plans all steps. It writes at most: a missing local CA, but only if nothing is refused;
-/// the missing copy of a CA's certificate; the key of a pending request to cert-manager, because such a request
-/// cannot be taken back; and notes on what other nodes have reported. The signer and cert-manager get a request only
-/// after all checks that need no certificate.
-fn plan(
+/// Holds the lock of the run folder while it writes.
+fn plan_and_apply(planner: &InitPlanner<'_>) -> Result<InitPlan, CommandError> {
+    // The lock needs the folder, and a refusal must change nothing. So the plan comes before a new folder.
+    let run_folder = &planner.inputs.run_folder;
+    let mut early_plan = None;
+    if !run_folder.exists() {
+        early_plan = Some(planner.plan()?);
+        disk::apply(&disk::create_dir_steps(run_folder, FOLDER_MODE))?;
+    }
+    let _lock = lock(run_folder)?;
+
+    // A concurrent run may have created the folder and finished already. Then the early plan is outdated.
+    let is_unused = run_folder.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+    let plan = match early_plan {
+        Some(plan) if is_unused => plan,
+        Some(_) | None => planner.plan()?,
+    };
+
+    check_still_unformatted(&plan.storage)?;
+    disk::apply(&plan.steps)?;
+    planner.recovery.finish()?;
+    Ok(plan)
+}
+
+/// Adds what a person can do about a refused start, and logs the state of the disk for `recover-quorum`.
+fn with_advice(
+    error: CommandError,
     inputs: &NodeInputs,
-    settings: &YamlNode,
-    args: &InitArgs,
+    wanted: &DesiredStorage,
     recovery: &NodeRecovery,
-) -> Result<InitPlan, CommandError> {
-    let exporter_steps = jmx_exporter::copy_steps(args.jmx_exporter.as_deref(), &inputs.run_folder)?;
-    let wanted = recovery.adjust(crate::node::required_storage(inputs)?);
-    let found = crate::node::observe_storage(&wanted);
-    let mut errors = Vec::new();
-    let (remote, local): (Vec<_>, Vec<_>) = inputs
-        .cluster
-        .certificates_of(&inputs.node)
-        .into_iter()
-        .partition(|one| matches!(one.source, ConfiguredSource::Signer(_) | ConfiguredSource::CertManager(_)));
-    let remote = successes(remote.into_iter().map(|one| CertificateProvisioner::new(inputs, one)), &mut errors);
-    let provisioners = local.into_iter().map(|one| CertificateProvisioner::new(inputs, one));
-    let (creating_ca, existing_ca): (Vec<_>, Vec<_>) =
-        successes(provisioners, &mut errors).into_iter().partition(|provisioner| provisioner.source.would_create_ca());
-    let mut certificates = successes(existing_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors);
-    let engine_steps = successes([crate::node::engine_steps(inputs, args.engine_jar.as_deref())], &mut errors);
-    if !remote.is_empty() {
-        // A request cannot be taken back: the signer may create a CA for it.
-        errors.extend(storage::check_without_peers(inputs, &wanted, &found).err());
-        errors.extend(access::check_revocation_lists(inputs, &args.inputs.settings).err());
-        errors.drain(..).reduce(CommandError::combine).map_or(Ok(()), Err)?;
-        certificates.extend(successes(remote.iter().map(CertificateProvisioner::fetch_and_check), &mut errors));
-    }
-    // The certificate for queries to other controllers.
-    let name = inputs.cluster.controller_listener().and_then(|listener| listener.certificate.as_ref());
-    let installed = certificates.iter().find(|checked| Some(&checked.name) == name);
-    let client = installed.map(|checked| crate::node::tls_client(&checked.bundle)).transpose()?;
-    let is_ca_missing = creating_ca.iter().any(|provisioner| Some(&provisioner.name) == name);
-    let client = if is_ca_missing { Err("the local CA does not exist yet") } else { Ok(client.as_ref()) };
-    let plan = storage::plan(inputs, &wanted, &found, client, &certificates);
-    if let Some(error) = errors.into_iter().reduce(CommandError::combine) {
-        return Err(plan.err().into_iter().fold(error, CommandError::combine));
-    }
-    let mut plan = plan?;
-    if let Some(cause) = recovery.outdated_cause() {
-        let peers = peers::Peers::new(inputs, client, &certificates)?;
-        plan.notes.push(outdated_disk::check(inputs, &peers, &cause)?);
-    }
-    node::check_first_start(inputs, &plan)?;
-    let mut errors = Vec::new();
-    certificates.extend(successes(creating_ca.iter().map(CertificateProvisioner::fetch_and_check), &mut errors));
-    errors.into_iter().reduce(CommandError::combine).map_or(Ok(()), Err)?;
-    let mut steps = disk::create_dir_steps(&inputs.run_folder, FOLDER_MODE);
-    steps.extend(disk::create_dir_steps(&inputs.run_folder.join("tls"), FOLDER_MODE));
-    // Also the stores with a kept leaf: the trust anchors may have changed, and the truststore may be missing.
-    steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
-    steps.extend(engine_steps.into_iter().flatten());
-    let bundles = certificates.iter().map(|checked| (checked.name.clone(), checked.bundle.clone())).collect();
-    let (revocation_steps, revocation_notes) = access::plan_revocations(inputs, &args.inputs.settings, &bundles)?;
-    steps.extend(revocation_steps);
-    steps.extend(exporter_steps);
-    steps.push(accepted_settings_step(inputs, settings));
-    steps.extend(property_file_steps(inputs));
-    steps.extend(tool_steps(inputs));
-    let log_file_step = |(name, content)| DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE);
-    steps.extend(cluster::CONSOLE_LOG_FILES.map(log_file_step));
-    steps.extend(plan.steps.iter().cloned());
-    Ok(InitPlan { storage: plan, certificates, revocation_notes, steps })
-}
+) -> CommandError {
+    recovery.log_disk_report(inputs.cluster.formed, &error);
 
-/// The successful results. The errors of the others are added to `errors`.
-fn successes<T>(results: impl IntoIterator<Item = Result<T, CommandError>>, errors: &mut Vec<CommandError>) -> Vec<T> {
-    results.into_iter().filter_map(|result| result.map_err(|error| errors.push(error)).ok()).collect()
+    let found = &node::observe_storage(wanted);
+    let notes = RefusedStart { inputs, found, noted_recovery: recovery.noted_record() }.notes(&error);
+    error.with_notes(notes)
 }
 
 /// Refuses if another process has formatted a log directory since it was observed. A source may need half a minute for
@@ -210,74 +143,10 @@ fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     Err(CommandError::new(Exit::Retryable, Reason::StorageRefused, message))
 }
 
-fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
-    let server_properties = render_properties(inputs, &inputs.server_properties.lines);
-    let mut accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
-    accepted.identity.clone_from(&inputs.cluster.identity);
-    DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
-}
-
-fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
-    let mut steps = Vec::new();
-    for (name, lines) in inputs.properties_files() {
-        let path = inputs.run_folder.join(name);
-        let is_secret = name == SECRETS_FILE;
-        // A file without passwords is emptied. It is not deleted, because kraftlet deletes nothing.
-        if !lines.is_empty() || (is_secret && path.exists()) {
-            let mode = if is_secret { SECRETS_MODE } else { PROPERTIES_MODE };
-            steps.push(DiskStep::replace(path, render_properties(inputs, &lines), mode));
-        }
-    }
-    steps
-}
-
-fn tool_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
-    let NodeInputs { cluster, node, run_folder, server_properties, client_properties, .. } = inputs;
-    let script = cluster::tool_script(cluster.kafka_version);
-    let mut steps = vec![DiskStep::replace(run_folder.join(cluster::TOOL_SCRIPT_FILE), script, SCRIPT_MODE)];
-    for (name, lines) in cluster::tool_properties(cluster, node, &server_properties.lines, &client_properties.lines) {
-        steps.push(DiskStep::replace(run_folder.join(name), render_properties(inputs, &lines), PROPERTIES_MODE));
-    }
-    steps
-}
-
-fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {
-    let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
-    cluster::render_properties(&by, lines)
-}
-
-/// A summary for the container's log.
-fn summary(inputs: &NodeInputs, prepared: &InitPlan, begun: Instant) -> Vec<String> {
-    let NodeInputs { cluster, node, run_folder, server_properties, .. } = inputs;
-    let mut lines = vec![format!(
-        "{} is node {} ({}) of cluster {}, Kafka {}",
-        node.pod, node.node_id, node.pool.roles, inputs.cluster_id, cluster.kafka_version
-    )];
-    for checked in &prepared.certificates {
-        let (name, leaf) = (&checked.name, checked.bundle.leaf());
-        let action = if checked.is_kept { "kept" } else { "installed" };
-        let (short, subject, end) = (leaf.fingerprint().short(), leaf.subject(), rfc3339(leaf.not_after()));
-        lines.push(format!("certificate {name}: {action} leaf {short} of {subject}, valid until {end:.0}"));
-        lines.extend(checked.warnings.iter().map(|warning| Severity::Warning.label(warning)));
-    }
-    let bundles = prepared.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
-    let of_trust = certificates::node_trust_warnings(cluster, &bundles);
-    lines.extend(of_trust.iter().map(Finding::line));
-    lines.extend(prepared.revocation_notes.iter().cloned());
-    lines.extend(prepared.storage.directories.iter().map(ToString::to_string));
-    lines.extend(inputs.rendered_warnings().iter().map(|warning| Severity::Warning.label(warning)));
-    lines.extend(prepared.storage.notes.iter().map(Finding::line));
-    lines.extend(cluster::ignored_properties(&server_properties.lines, cluster.kafka_version));
-    let (path, count) = (run_folder.join("server.properties"), server_properties.lines.len());
-    lines.push(format!("wrote {} ({count} lines) in {} ms", path.display(), begun.elapsed().as_millis()));
-    let variable = crate::node::kafka_environment(inputs);
-    lines.extend(variable.map(|variable| format!("Kafka finds the engine with {variable}, which the injection sets")));
-    lines
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::disk::DiskStep;
     use crate::kafka::DirectoryId;
     use crate::storage::DirectoryType;
 

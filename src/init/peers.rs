@@ -15,6 +15,15 @@ use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, Holders, QuorumQueryError, QuorumQueryResponse};
 use crate::{cluster, program};
 
+/// What this node presents and trusts when it queries others.
+pub(crate) enum PeerTls {
+    Client(Box<TlsClient>),
+    /// The listener has no TLS, or its certificate was refused.
+    NoCertificate,
+    /// A local CA is created only after all refusals were ruled out.
+    CaNotCreated,
+}
+
 /// The other nodes of the settings. A combined node is in both lists.
 #[derive(Debug)]
 pub(crate) struct Peers {
@@ -48,16 +57,18 @@ impl Peers {
     /// `client` is for the controllers, and for the brokers if this node lacks the certificate of their listener.
     pub(crate) fn new(
         inputs: &NodeInputs,
-        client: Result<Option<&TlsClient>, &str>,
+        tls: &PeerTls,
         certificates: &[CheckedCertificate],
     ) -> Result<Self, CommandError> {
-        let controllers = endpoints(inputs, &other_controllers(inputs), inputs.cluster.controller_listener(), client)?;
+        let controllers = endpoints(inputs, &other_controllers(inputs), inputs.cluster.controller_listener(), tls)?;
+
         let listener = inputs.cluster.listeners.iter().find(|listener| listener.is_for_brokers());
         let name = listener.and_then(|listener| listener.certificate.as_ref());
         let certificate = certificates.iter().find(|certificate| Some(&certificate.name) == name);
         let broker_client = certificate.map(|certificate| tls_client(&certificate.bundle)).transpose()?;
-        let client = if broker_client.is_some() { Ok(broker_client.as_ref()) } else { client };
-        Ok(Self { controllers, brokers: endpoints(inputs, &other_brokers(inputs), listener, client)? })
+        let broker_tls = broker_client.map(Box::new).map(PeerTls::Client);
+        let brokers = endpoints(inputs, &other_brokers(inputs), listener, broker_tls.as_ref().unwrap_or(tls))?;
+        Ok(Self { controllers, brokers })
     }
 
     /// Whether the other nodes show that the cluster has formed. A node keeps its metadata when the leader is lost.
@@ -97,11 +108,16 @@ fn endpoints(
     inputs: &NodeInputs,
     nodes: &[ClusterNode],
     listener: Option<&Listener>,
-    client: Result<Option<&TlsClient>, &str>,
+    tls: &PeerTls,
 ) -> Result<Vec<Peer>, CommandError> {
     let Some(listener) = listener else { return Ok(Vec::new()) };
     let login = login(inputs, listener);
-    let client = client.map_err(|cause| format!("not queried: {cause}"));
+    let client = match tls {
+        PeerTls::Client(client) => Ok(Some(client.as_ref())),
+        PeerTls::NoCertificate => Ok(None),
+        PeerTls::CaNotCreated => Err("not queried: the local CA does not exist yet".to_owned()),
+    };
+
     let mut peers = Vec::new();
     for node in nodes {
         let (host, port) = inputs.cluster.address(node, listener)?;

@@ -9,12 +9,11 @@ use crate::base::disk::DiskStep;
 use crate::base::{Finding, Reason};
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::peers;
-use crate::init::peers::Peers;
+use crate::init::peers::{PeerTls, Peers};
 use crate::kafka::DirectoryId;
 use crate::node::{
     CheckedCertificate, LEADER_SEEN_FILE, NOTE_MODE, NodeInputs, UNREGISTERED_FILE, has_note, random_ids, write_note,
 };
-use crate::pki::TlsClient;
 use crate::program::{CommandError, Exit};
 use crate::quorum::LogDirLock;
 use crate::storage::{
@@ -57,50 +56,56 @@ pub(crate) fn check_without_peers(
 }
 
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
-///
-/// `client` has the leaf and the trust anchors that this run installs for the controllers, if there are any. It is an
-/// error if they do not exist yet: a local CA is only created after all refusals were ruled out.
 pub(crate) fn plan(
     inputs: &NodeInputs,
     wanted: &DesiredStorage,
     found: &ObservedStorage,
-    client: Result<Option<&TlsClient>, &str>,
+    tls: &PeerTls,
     certificates: &[CheckedCertificate],
 ) -> Result<StoragePlan, CommandError> {
     if !needs_peers(wanted, found) {
         return plan_with_responses(wanted, found, &[], &random_ids(found)?);
     }
-    let peers = Peers::new(inputs, client, certificates)?;
+
+    let peers = Peers::new(inputs, tls, certificates)?;
     let (formation, responses) = query_cluster(wanted, &peers)?;
     let wanted = &DesiredStorage { formation, ..wanted.clone() };
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
     let broker_note = check_broker_disk(inputs, wanted, found, &peers, &responses);
+
+    // A later attempt must know that the cluster has run, even if no other node responds then.
     let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
     let is_voter_refused = planned.is_err() && !storage::is_only_new_voter(&responses, wanted.node_id, &others);
     let is_shown_by_peer = storage::has_leader(&responses) || formation.is_shown_by_peer();
     if is_shown_by_peer && (is_voter_refused || broker_note.is_err()) {
         write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
     }
+
     let mut plan = match planned {
         Ok(plan) => plan,
         Err(error) => return Err(broker_note.err().into_iter().fold(error, CommandError::combine)),
     };
     plan.notes.extend(broker_note?);
     if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_records(found) {
-        let message = if inputs.cluster.identity.is_some() {
-            "the cluster is taken for a new one: it is not recorded as formed, and no other node has shown committed \
-             metadata; the webhook records that when the quorum has a leader"
-        } else {
-            "the cluster is taken for a new one: the settings have `formed: false`, and no other node has shown \
-             committed metadata; set `formed: true` when it runs"
-        };
-        plan.notes.push(Finding::note(Reason::ClusterNotMarkedFormed, message));
+        plan.notes.push(new_cluster_note(inputs));
     }
+
     if has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id) {
         // The broker registers when it starts.
         plan.steps.insert(0, DiskStep::replace(inputs.run_folder.join(UNREGISTERED_FILE), "", NOTE_MODE));
     }
     Ok(plan)
+}
+
+fn new_cluster_note(inputs: &NodeInputs) -> Finding {
+    let message = if inputs.cluster.identity.is_some() {
+        "the cluster is taken for a new one: it is not recorded as formed, and no other node has shown committed \
+         metadata; the webhook records that when the quorum has a leader"
+    } else {
+        "the cluster is taken for a new one: the settings have `formed: false`, and no other node has shown \
+         committed metadata; set `formed: true` when it runs"
+    };
+    Finding::note(Reason::ClusterNotMarkedFormed, message)
 }
 
 fn needs_peers(wanted: &DesiredStorage, found: &ObservedStorage) -> bool {
@@ -144,6 +149,7 @@ fn check_broker_disk(
     let empty: Vec<&PathBuf> = storage::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
     let Some(first) = empty.first() else { return Ok(None) };
     let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
+
     // After the recovery of a static quorum, `wanted.formation` does not show this setting.
     if inputs.cluster.format_empty_disk_of.contains(&inputs.node.pod.to_string()) {
         let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
@@ -152,6 +158,7 @@ fn check_broker_disk(
     if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !storage::has_leader(responses) {
         return Ok(None);
     }
+
     let query = BrokerQuery {
         own_id: wanted.node_id,
         intact_dirs: wanted.log_dirs.iter().filter(|dir| !empty.contains(dir)).cloned().collect(),
@@ -165,6 +172,7 @@ fn check_broker_disk(
     } else if observation.quorum_leader.is_err() {
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     }
+
     match storage::evaluate_broker_disk(&observation) {
         Ok(evidence) => {
             let message = format!("{subject}, and may be formatted: {evidence}");

@@ -12,14 +12,12 @@ use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set, variables};
 use crate::inject::claims::{is_recreation, plan_claims};
 use crate::inject::injection_request::{AttachRequest, InjectionRequest};
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{ControllingOwner, InjectionPlan, PlanResult};
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::scale::{ScaleDown, check_ordinals, claim_retention, node_count, ordinals_warning};
-use crate::inject::stored_settings::{SettingsResult, parse_settings, settings_missing};
 use crate::inject::{injection_request, plan, reinjection, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, annotation, object_name, text};
+use crate::manifest::{InjectionRefusal, KafkaContainer, SettingsResult, parse_settings, settings_missing};
 use crate::workloads::{ClaimRetention, KafkaContainerMatch};
 
 /// What a Pod or a StatefulSet requests. Settings are checked, and request nothing, as all other objects.

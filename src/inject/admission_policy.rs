@@ -7,8 +7,8 @@
 use serde_json::{Value, json};
 
 use crate::inject::mesh;
-use crate::inject::pod_patch::PatchOperation;
 use crate::kubernetes::{INJECT_ANNOTATION, SIDECAR_CONTAINER};
+use crate::manifest::PatchOperation;
 
 #[derive(Debug, Clone)]
 pub struct StatefulSetChanges {
@@ -140,7 +140,7 @@ fn cel(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inject::pod_patch::PodPatch;
+    use crate::manifest::PodPatch;
 
     #[test]
     fn missing_lists_are_created_and_kafka_is_found_by_name() {

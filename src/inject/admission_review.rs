@@ -6,9 +6,8 @@ use serde_json::{Value, json};
 
 use crate::base::{HasReason, Reason};
 use crate::inject::plan::InjectionPlan;
-use crate::inject::pod_patch::PodPatch;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::is_dns_name;
+use crate::manifest::{InjectionRefusal, PodPatch};
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -10,11 +10,9 @@ use crate::cluster::{
 };
 use crate::inject::fixed_mounts::fixed_mounts;
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::kafka_output::{LOG_VOLUME, TMP_VOLUME};
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_user::PodUser;
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::{agent_resources, mount};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
@@ -22,6 +20,7 @@ use crate::kubernetes::{
     INIT_CONTAINER, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER,
     SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
 };
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::{cluster, kubernetes, state};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,6 +28,12 @@ pub struct InjectionConfig {
     pub image: String,
     /// The trust anchors for the signer's serving certificate, as PEM; `None` without a signer.
     pub signer_ca: Option<String>,
+}
+
+pub(crate) struct AgentVolumes {
+    pub volumes: Vec<Value>,
+    /// Those of `volumes` in the agent's containers.
+    pub mounts: Vec<Value>,
 }
 
 const API_VOLUME: &str = "kraftlet-api";
@@ -61,21 +66,23 @@ const API_TOKEN_SECONDS: u32 = 3607;
 /// The minimum of the API server. The kubelet renews the token after 80 % of this time.
 const SIGNER_TOKEN_SECONDS: u32 = 600;
 
-/// The run folder and the volumes with settings, certificates and tokens; and their mounts in the agent's containers.
+/// The run folder and the volumes with settings, certificates and tokens.
 pub(crate) fn volumes(
     pod: &Value,
     cluster: &Cluster,
     namespace: Option<&str>,
-) -> Result<(Vec<Value>, Vec<Value>), InjectionRefusal> {
+) -> Result<AgentVolumes, InjectionRefusal> {
     let mut volumes = vec![run_volume()];
     let mut mounts = vec![run_mount(&cluster.templates.run_folder.to_string())];
     let mut add = |name: &str, path: &str, kind: &str, source: Value| {
         volumes.push(json!({"name": name, kind: source}));
         mounts.push(json!({"name": name, "mountPath": path, "readOnly": true}));
     };
+
     let config_map = annotation(pod, CLUSTER_ANNOTATION);
     let sources = json!([{"configMap": {"name": config_map}}, state::volume_source(&cluster.name)]);
     add(SETTINGS_VOLUME, SETTINGS_FOLDER, "projected", json!({"sources": sources}));
+
     for certificate in cluster.certificates.values() {
         let (kind, source) = match &certificate.source {
             ConfiguredSource::Secret(name) => ("secret", json!({"secretName": name, "defaultMode": 0o440})),
@@ -90,10 +97,12 @@ pub(crate) fn volumes(
         let name = &certificate.name;
         add(&format!("{CERTIFICATE_VOLUME_PREFIX}{name}"), &mounted_folder(name), kind, source);
     }
+
     if needs_signer(cluster) {
         let source = json!({"defaultMode": 0o440, "sources": [signer_token()]});
         add(SIGNER_VOLUME, TOKEN_FOLDER, "projected", source);
     }
+
     // For CertificateRequests of cert-manager, for Events of the pod, and to watch the settings.
     if uses_cert_manager(cluster) || cluster.agent.events || watched_config_map(pod).is_some() {
         let source = json!({"defaultMode": 0o440, "sources": [
@@ -103,7 +112,7 @@ pub(crate) fn volumes(
         ]});
         add(API_VOLUME, SERVICE_ACCOUNT_DIR, "projected", source);
     }
-    Ok((volumes, mounts))
+    Ok(AgentVolumes { volumes, mounts })
 }
 
 /// The source of a projected volume with the pod's token for the signer.
@@ -138,10 +147,12 @@ pub(crate) fn init_and_sidecar(
     config: &InjectionConfig,
 ) -> Result<Vec<Value>, InjectionRefusal> {
     let mut env = managed_variables(kafka, cluster, config);
+
     // `init` calls the API server only for cert-manager.
     let is_for_init = |mount: &&Value| uses_cert_manager(cluster) || text(mount, "name") != Some(API_VOLUME);
     let for_init = own_mounts.iter().filter(is_for_init).cloned().chain(kafka_mounts.for_init());
     let for_init = mount::with_writable_outer_mounts(for_init.collect(), kafka);
+
     let release = kafka.image_release().and_then(|(major, minor)| format!("{major}.{minor}").parse().ok());
     // In injected manifests, the variable remains after a change of the image. So it is only set if needed.
     let other_release = release.filter(|image: &KafkaVersion| {
@@ -157,6 +168,7 @@ pub(crate) fn init_and_sidecar(
     let mut init = container(kafka, config, init_env, for_init)?;
     init["name"] = json!(INIT_CONTAINER);
     init["args"] = json!(["init"]);
+
     // A restarted sidecar has to find the folder although the settings may have changed.
     if run_folder != default_run_folder() {
         env.push(json!({"name": RUN_FOLDER_VARIABLE, "value": run_folder}));
@@ -165,6 +177,7 @@ pub(crate) fn init_and_sidecar(
     let for_sidecar = own_mounts.into_iter().chain(kafka_mounts.for_sidecar());
     let mut sidecar = container(kafka, config, env, for_sidecar.collect())?;
     make_sidecar(&mut sidecar, cluster.agent.port);
+
     // Any of these variables can set a property, and admission does not see their names. `init` writes the properties,
     // and the sidecar renders them again to report a pending restart. An attached sidecar does neither, and gets none.
     let env_from = kafka.list("envFrom");

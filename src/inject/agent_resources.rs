@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, positive_number, quantity_value};
+use crate::manifest::InjectionRefusal;
 
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use crate::base::HasReason;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::plan::{InjectionPlan, PlanResult};
-use crate::inject::pod_patch::PodPatch;
 use crate::kubernetes::{
     CLUSTER_ANNOTATION, MODE_ANNOTATION, REFUSED_ANNOTATION, SERVER_PROPERTIES_ANNOTATION, annotation, list,
 };
+use crate::manifest::PodPatch;
 
 /// Turns the refusal of a pod in attach mode into a plan that only records the cause, if a controller creates the pod.
 ///

@@ -8,12 +8,11 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::plan::InjectionPlan;
-use crate::inject::pod_patch::PatchOperation;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REPLACES_ANNOTATION, STORAGE_REQUEST, annotation, annotation_lists, list, object_name,
     quantity_bytes, requested_storage,
 };
+use crate::manifest::{InjectionRefusal, PatchOperation};
 
 /// The plan keeps each size that would shrink. A rollback cannot set a value, and Helm would apply only its other objects.
 pub(crate) fn plan_claims(request: &AdmissionRequest, cluster: &str) -> Result<InjectionPlan, InjectionRefusal> {

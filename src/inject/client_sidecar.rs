@@ -9,8 +9,6 @@ use crate::base::Reason;
 use crate::certificates::{SIGNER_CA, TOKEN_FOLDER};
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::plan::{InjectionPlan, PlanResult};
-use crate::inject::pod_patch::{PodPatch, escaped};
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
 use crate::inject::removal::RemovalPlan;
 use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
@@ -20,6 +18,7 @@ use crate::kubernetes::{
     CLIENT_SIDECAR_CONTAINER, INJECT_ANNOTATION, RESOURCES_ANNOTATION, SettingsReference, annotation, has_named, list,
     lists, text,
 };
+use crate::manifest::{InjectionRefusal, PodPatch, escaped};
 
 const FILES_VOLUME: &str = "kraftlet-client";
 const REPORT_VOLUME: &str = "kraftlet-client-engine";

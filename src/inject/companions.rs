@@ -8,10 +8,10 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster::Cluster;
 use crate::inject::admission_review::AdmissionRequest;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     CLUSTER_ANNOTATION, PodName, REVISION_ANNOTATION, SERVES_ANNOTATION, annotation, is_dns_name, object_name,
 };
+use crate::manifest::InjectionRefusal;
 
 /// The deletion of an object with [`SERVES_ANNOTATION`].
 #[derive(Debug)]

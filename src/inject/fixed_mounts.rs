@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::{list, text};
+use crate::manifest::KafkaContainer;
 
 /// The paths of Kafka's mounts whose files stay as they were at the start of the pod. A renewed Secret does not reach
 /// a keystore there: Bitnami's chart, for example, copies it to an `emptyDir` in an init container.

@@ -5,13 +5,13 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::nearest_name;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::{KafkaVersion, LoginMechanism};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, KAFKA_VERSION_ANNOTATION, LOGIN_MECHANISM_ANNOTATION,
     LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, POD_ANNOTATIONS, SECRETS_ANNOTATION, SERVER_PROPERTIES_ANNOTATION,
     annotation, is_dns_name, list,
 };
+use crate::manifest::InjectionRefusal;
 
 /// With `Manage`, kraftlet configures Kafka, with the settings in the ConfigMap `cluster`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,11 +7,10 @@ use serde_json::{Value, json};
 use crate::agent_api::{ORDER_HEADER, ORDER_HEADER_VALUE, PRESTOP_PATH};
 use crate::base::Reason;
 use crate::cluster::{AgentSettings, Cluster, REPORT_FOLDER, ReloadSetting};
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::{agent_containers, mesh, mount};
 use crate::kubernetes::{INJECTED_ANNOTATION, RUN_VOLUME, annotation, text};
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::{cluster, health};
 
 pub(crate) const CLASS_PATH: &str = "CLASSPATH";

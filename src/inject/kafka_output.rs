@@ -8,11 +8,11 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::cluster::ImageProfile;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::PodUser;
 use crate::inject::volume_lists::EVICTABLE_VOLUMES;
 use crate::inject::{server_options, volume_lists};
 use crate::kubernetes::{has_named, list, text};
+use crate::manifest::KafkaContainer;
 
 pub(crate) const LOG_VOLUME: &str = "kraftlet-logs";
 pub(crate) const TMP_VOLUME: &str = "kraftlet-tmp";

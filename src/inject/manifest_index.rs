@@ -9,11 +9,9 @@ use crate::base::reporting::quoted;
 use crate::base::{HasReason, Reason};
 use crate::cluster::Cluster;
 use crate::inject::checks::{config_map, names, stateful_set};
-use crate::inject::manifest_document::ManifestDocument;
-use crate::inject::refusal::InjectionRefusal;
-use crate::inject::stored_settings;
-use crate::inject::stored_settings::SettingsResult;
 use crate::kubernetes::{CLUSTER_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
+use crate::manifest;
+use crate::manifest::{InjectionRefusal, ManifestDocument, SettingsResult};
 
 /// The keys of the maps begin with the namespace, which is empty if it is unknown.
 #[derive(Default)]
@@ -58,7 +56,7 @@ impl<'a> ManifestIndex<'a> {
         if let Some(IndexedConfigMap { document, value, settings }) = self.config_maps.get(&(namespace, name)) {
             return settings.get_or_init(|| document.settings(value)).clone();
         }
-        let missing = stored_settings::settings_missing(namespace, name);
+        let missing = manifest::settings_missing(namespace, name);
         if self.config_maps.contains_key(&("", name)) {
             let message = format!("{missing}; the one in the manifests has no namespace; want --namespace {namespace}");
             return Err(InjectionRefusal::new(missing.reason(), message));
@@ -106,7 +104,7 @@ impl<'a> ManifestIndex<'a> {
     fn add(&mut self, document: &'a ManifestDocument<'a>, object: &'a Value) {
         let namespace = self.namespace(object);
         let name = object_name(object);
-        if stored_settings::settings_text(object).is_some() {
+        if manifest::settings_text(object).is_some() {
             self.first_with_settings.get_or_insert(object);
         }
         match text(object, "kind") {

@@ -1,29 +1,26 @@
 //! Injection into the text of manifests, with the same result as that of the webhook.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
 
 use crate::base::reporting::quoted;
+use crate::base::yaml::ManifestText;
 use crate::base::{HasReason, Reason};
-use crate::cluster;
-use crate::cluster::{Cluster, ImageProfile};
+use crate::cluster::Cluster;
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::annotations;
 use crate::inject::injection_request::InjectionRequest;
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::manifest_document::{ManifestDocument, ManifestObject};
 use crate::inject::manifest_index::ManifestIndex;
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::reinjection::Reinjection;
-use crate::inject::stored_settings::SettingsResult;
-use crate::inject::{
-    admission, client_sidecar, injection_request, plan, pod_patch, reinjection, removal, stored_settings,
-};
+use crate::inject::yaml::rewrite;
+use crate::inject::yaml::rewrite::ChangedText;
+use crate::inject::{admission, client_sidecar, injection_request, plan, reinjection, removal};
 use crate::kubernetes::{INJECTED_ANNOTATION, annotation, object_name, text};
+use crate::manifest::{InjectionRefusal, KafkaContainer, ManifestDocument, ManifestObject, SettingsResult};
+use crate::{cluster, manifest};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -72,36 +69,6 @@ pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
         document.objects().iter().filter_map(|object| object.report_line(context)).map(Ok).collect()
     });
     files.into_iter().flatten().flat_map(|(lines, _)| lines).collect()
-}
-
-/// The settings in each ConfigMap of a file that has the key for them.
-pub fn settings_in(file_name: &str, file: &str) -> Vec<SettingsResult> {
-    let mut settings = Vec::new();
-    for document in ManifestDocument::read_all(file_name, file) {
-        let objects =
-            document.objects().into_iter().filter(|object| stored_settings::settings_text(object.value).is_some());
-        settings.extend(objects.map(|object| document.settings(object.value)));
-    }
-    settings
-}
-
-/// The text of the settings in the first ConfigMap of a file that has the key for them.
-pub fn settings_text_in(file: &str) -> Option<String> {
-    let documents = ManifestDocument::read_all("", file);
-    let mut objects = documents.iter().flat_map(ManifestDocument::objects);
-    objects.find_map(|object| stored_settings::settings_text(object.value)).map(str::to_owned)
-}
-
-/// The variables with a literal value and the image profile of Kafka's container, if the file has this StatefulSet.
-pub fn kafka_variables(file: &str, stateful_set: &str) -> Option<(BTreeMap<String, String>, ImageProfile)> {
-    let documents = ManifestDocument::read_all("", file);
-    let objects = documents.iter().flat_map(ManifestDocument::objects).map(|object| object.value);
-    let mut sets = objects.filter(|object| text(object, "kind") == Some("StatefulSet"));
-    let kafka =
-        KafkaContainer::find(sets.find(|set| object_name(set) == stateful_set)?.pointer("/spec/template")?).ok()?;
-    let mut variables = cluster::entry_point_environment(kafka.list("env"));
-    variables.retain(|_, value| !value.is_empty());
-    Some((variables, kafka.profile()))
 }
 
 /// Collects the results that `plan` returns for each document of a file.
@@ -177,10 +144,33 @@ impl ManifestDocument<'_> {
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
             warnings.extend(needs_webhook.map(|_| object.about(SIGNER_CA_WARNING)));
-            pod_patch::apply_patch(&mut wanted, &root, &plan.operations).ok_or_else(|| object.not_editable())?;
+            manifest::apply_patch(&mut wanted, &root, &plan.operations).ok_or_else(|| object.not_editable())?;
             pointers.extend(plan.operations.iter().map(|operation| format!("{root}{}", operation.path)));
         }
         self.text_with(&wanted, pointers, warnings)
+    }
+
+    /// The text with the value `wanted`. `pointers` has the order of new keys.
+    fn text_with(
+        &self,
+        wanted: &Value,
+        pointers: Vec<String>,
+        warnings: &mut Vec<String>,
+    ) -> Result<String, InjectionRefusal> {
+        let ManifestText { text, format, .. } = &self.source;
+        if wanted == self.value() {
+            return Ok(text.clone());
+        }
+        let whole = ManifestObject { root: "", value: wanted };
+        match rewrite::change_text(text, *format, self.value(), wanted, pointers) {
+            Some(ChangedText::Edited(text)) => Ok(text),
+            Some(ChangedText::Rewritten(text)) => {
+                let problem = "its text cannot be edited in place, so it is written anew, without comments and anchors";
+                warnings.push(whole.about(problem));
+                Ok(text)
+            }
+            None => Err(whole.not_editable()),
+        }
     }
 
     fn uninject(&self, warnings: &mut Vec<String>) -> Result<String, InjectionRefusal> {
@@ -201,8 +191,7 @@ impl ManifestObject<'_> {
     /// Invalid settings are refused only for a pod that refers to them, but their pods may be in other manifests.
     fn settings_warnings(&self, context: &ManifestContext<'_>) -> Vec<String> {
         // Other programs have files with the same name.
-        let has_settings =
-            stored_settings::settings_text(self.value).is_some_and(|yaml| yaml.contains("kraftlet.dev/"));
+        let has_settings = manifest::settings_text(self.value).is_some_and(|yaml| yaml.contains("kraftlet.dev/"));
         if !has_settings || text(self.value, "kind") != Some("ConfigMap") {
             return Vec::new();
         }

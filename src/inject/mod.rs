@@ -5,11 +5,8 @@
 //! with a warning. A plan for a pod that was injected already is empty, unless the added parts were changed since,
 //! or come from an earlier release ([`reinjection`]).
 
-mod refusal;
-mod pod_patch;
 mod volume_lists;
 mod mesh;
-mod kafka_container;
 mod pod_user;
 mod server_options;
 mod kafka_output;
@@ -31,7 +28,6 @@ mod claims;
 mod companions;
 mod scale;
 mod settings_warnings;
-mod stored_settings;
 mod running_revisions;
 mod settings_change;
 mod admission;
@@ -39,8 +35,6 @@ mod attached_pod;
 mod next_pod;
 mod yaml;
 mod admission_policy;
-mod manifest_objects;
-mod manifest_document;
 mod manifest_index;
 mod manifests;
 
@@ -56,18 +50,11 @@ pub use client_sidecar::{admit_client, requests_client_sidecar};
 pub use companions::{CompanionDeletion, check_followed_settings, followed_settings};
 pub use injection_request::InjectionRequest;
 pub use kafka_changes::pre_stop_hook;
-pub(crate) use kafka_container::KafkaContainer;
-pub use manifests::{
-    ManifestFileResult, ManifestInputs, inject_files, kafka_variables, plan_policies, report, settings_in,
-    settings_text_in, uninject_files,
-};
+pub use manifests::{ManifestFileResult, ManifestInputs, inject_files, plan_policies, report, uninject_files};
 pub use next_pod::next_pod;
 pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
-pub use pod_patch::apply_patch;
-pub use refusal::InjectionRefusal;
 pub use reinjection::Reinjection;
 pub use running_revisions::RunningRevisions;
 pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
 pub use settings_change::{ChangeReview, check_revision};
-pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text};
 pub use yaml::rewrite::{ChangedText, change_text};

@@ -1,6 +1,7 @@
 //! The volumes of Kafka's container that the agent needs too: disks, mounted certificates, files with passwords.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::path::Path;
 use std::ptr;
 
@@ -8,10 +9,9 @@ use serde_json::{Value, json};
 
 use crate::base::reporting::quoted;
 use crate::base::{HasReason, Reason};
-use crate::cluster::{Cluster, ConfiguredSource, ImageProfile};
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::refusal::InjectionRefusal;
+use crate::cluster::{Cluster, ConfiguredSource, ImageProfile, Pool, QuorumVoters};
 use crate::kubernetes::text;
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 #[derive(Debug)]
 pub(crate) struct AgentMounts {
@@ -20,8 +20,27 @@ pub(crate) struct AgentMounts {
     files: Vec<Value>,
 }
 
-/// A path in the settings, and what is expected there; `None` if it need not exist.
-type MountedPath = (String, Option<&'static str>);
+/// A path in the settings.
+enum NeededPath {
+    /// `advice` says what the path is, and what to mount there.
+    Required {
+        path: String,
+        advice: &'static str,
+    },
+    Optional(String),
+}
+
+impl NeededPath {
+    fn required(path: impl Display, advice: &'static str) -> Self {
+        Self::Required { path: path.to_string(), advice }
+    }
+
+    fn path(&self) -> &str {
+        match self {
+            Self::Required { path, .. } | Self::Optional(path) => path,
+        }
+    }
+}
 
 impl AgentMounts {
     /// The mounts of Kafka's container with the files and folders in the settings.
@@ -40,8 +59,10 @@ impl AgentMounts {
     pub(crate) fn check_disks(
         &self,
         kafka: &mut KafkaContainer<'_>,
-        is_formed_voter: bool,
+        pool: &Pool,
+        cluster: &Cluster,
     ) -> Result<(), InjectionRefusal> {
+        let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
         for volume in self.disks.iter().filter_map(|mount| text(mount, "name")) {
             let Some(kind) = kafka.ephemeral_volume_kind(volume) else { continue };
             let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
@@ -71,16 +92,19 @@ impl AgentMounts {
 pub(crate) fn check_image_volumes(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     let volumes = kafka.known_profile().map_or(&[][..], ImageProfile::declared_volumes);
     let log_dirs = log_dirs(cluster);
-    let hidden = log_dirs.iter().zip(innermost_mounts(kafka, &log_dirs)).find_map(|((log_dir, _), mount)| {
+    let hidden = log_dirs.iter().zip(innermost_mounts(kafka, &log_dirs)).find_map(|(log_dir, mount)| {
         let disk = text(mount?, "mountPath")?;
-        let hides = |volume: &&&str| Path::new(log_dir).starts_with(volume) && !Path::new(disk).starts_with(volume);
+        let hides =
+            |volume: &&&str| Path::new(log_dir.path()).starts_with(volume) && !Path::new(disk).starts_with(volume);
         Some((disk, volumes.iter().find(hides)?))
     });
     let Some((disk, volume)) = hidden else { return Ok(()) };
     let problem = format!("the image's VOLUME {volume} hides the disk at {} from Kafka", quoted(disk));
     let want = format!("want the disk at {volume}, with a subPath if it has data");
     let message = format!("container {}: with containerd, {problem}; {want}", kafka.name);
-    if cluster.formed || kafka.patch.pod.pointer("/metadata/ownerReferences").is_some() {
+
+    let has_owner = kafka.patch.pod.pointer("/metadata/ownerReferences").is_some();
+    if cluster.formed || has_owner {
         kafka.patch.warnings.push(message);
         return Ok(());
     }
@@ -108,37 +132,36 @@ pub(crate) fn with_writable_outer_mounts(mut mounts: Vec<Value>, kafka: &KafkaCo
     mounts
 }
 
-fn log_dirs(cluster: &Cluster) -> Vec<MountedPath> {
+fn log_dirs(cluster: &Cluster) -> Vec<NeededPath> {
     let what = "a log directory in the settings; want a persistent volume there, or another storage.logDirs";
     let folders = cluster.templates.log_dirs.iter().chain(&cluster.templates.metadata_log_dir);
-    folders.map(|folder| (folder.to_string(), Some(what))).collect()
+    folders.map(|folder| NeededPath::required(folder, what)).collect()
 }
 
 /// Refuses a properties file of an attached Kafka that the sidecar cannot read, because it is in no mount.
 pub(crate) fn check_attached_file(kafka: &mut KafkaContainer<'_>, path: &str) -> Result<(), InjectionRefusal> {
     let what = "the file in kraftlet.dev/server-properties; want a file in a volume, which the sidecar can read";
-    add_mounts(&mut Vec::new(), kafka, &[(path.to_owned(), Some(what))])
+    add_mounts(&mut Vec::new(), kafka, &[NeededPath::required(path, what)])
         .or_else(|refusal| kafka.refuse_unless_accepted(refusal.reason(), refusal.to_string()))
 }
 
 /// The files and folders in the settings that have to be mounted in Kafka's container.
-fn settings_files(cluster: &Cluster) -> Vec<MountedPath> {
-    let a_file = Some("a file in the settings; want the volume with it there");
+fn settings_files(cluster: &Cluster) -> Vec<NeededPath> {
+    let a_file = "a file in the settings; want the volume with it there";
     let mut files = Vec::new();
     for certificate in cluster.certificates.values() {
         if let ConfiguredSource::Mounted(folder) = &certificate.source {
             let what = "the folder of a certificate in the settings; want the volume with it there";
-            files.push((folder.to_string(), Some(what)));
+            files.push(NeededPath::required(folder, what));
         }
         let of_certificate = certificate.trust_anchor_files.iter().chain(&certificate.store_password_file);
-        files.extend(of_certificate.map(|file| (file.display().to_string(), a_file)));
-        files.extend(certificate.crl_files.iter().map(|file| (file.display().to_string(), a_file)));
+        files.extend(of_certificate.map(|file| NeededPath::required(file.display(), a_file)));
+        files.extend(certificate.crl_files.iter().map(|file| NeededPath::required(file.display(), a_file)));
     }
     let login = cluster.agent.sasl.iter().map(|login| &login.password_file);
     let users = cluster.scram_users.iter().map(|user| &user.password_file);
-    files.extend(login.chain(users).map(|file| (file.clone(), a_file)));
-    // The folder with additional properties is optional.
-    files.push((cluster.properties_folder.clone(), None));
+    files.extend(login.chain(users).map(|file| NeededPath::required(file, a_file)));
+    files.push(NeededPath::Optional(cluster.properties_folder.clone()));
     files
 }
 
@@ -146,13 +169,14 @@ fn settings_files(cluster: &Cluster) -> Vec<MountedPath> {
 fn add_mounts<'a>(
     mounts: &mut Vec<&'a Value>,
     kafka: &KafkaContainer<'a>,
-    paths: &[MountedPath],
+    paths: &[NeededPath],
 ) -> Result<(), InjectionRefusal> {
     let mut added: BTreeSet<*const Value> = mounts.iter().map(|mount| ptr::from_ref(*mount)).collect();
-    for ((path, what), mount) in paths.iter().zip(innermost_mounts(kafka, paths)) {
+    for (needed, mount) in paths.iter().zip(innermost_mounts(kafka, paths)) {
+        let path = needed.path();
         let Some(mount) = mount else {
-            let Some(what) = what else { continue };
-            let message = format!("container {} has no mount for {path}, {what}", kafka.name);
+            let NeededPath::Required { advice, .. } = needed else { continue };
+            let message = format!("container {} has no mount for {path}, {advice}", kafka.name);
             return Err(InjectionRefusal::new(Reason::MountMissing, message));
         };
         if mount.get("subPathExpr").is_some() {
@@ -173,12 +197,13 @@ fn add_mounts<'a>(
 ///
 /// The settings may have some thousand files, and the container hundreds of mounts. To compare each with each would
 /// block the webhook. In a sorted list, everything in a mount comes directly after it.
-fn innermost_mounts<'a>(kafka: &KafkaContainer<'a>, paths: &[MountedPath]) -> Vec<Option<&'a Value>> {
+fn innermost_mounts<'a>(kafka: &KafkaContainer<'a>, paths: &[NeededPath]) -> Vec<Option<&'a Value>> {
     let mounts = kafka.list("volumeMounts").iter();
     let mounts = mounts.map(|mount| (with_slash(text(mount, "mountPath").unwrap_or_default()), Some(mount), 0));
     // A path with `..` may lead out of its mount, for example to a token that only the agent has.
-    let files = paths.iter().enumerate().filter(|(_, (path, _))| !path.split('/').any(|part| part == ".."));
-    let files = files.map(|(index, (path, _))| (with_slash(path.split('{').next().unwrap_or_default()), None, index));
+    let files =
+        paths.iter().map(NeededPath::path).enumerate().filter(|(_, path)| !path.split('/').any(|part| part == ".."));
+    let files = files.map(|(index, path)| (with_slash(path.split('{').next().unwrap_or_default()), None, index));
     let mut sorted: Vec<(String, Option<&'a Value>, usize)> = mounts.chain(files).collect();
     // This sort keeps a mount before a file with the same path.
     sorted.sort_by(|(one, ..), (other, ..)| one.cmp(other));

@@ -4,14 +4,11 @@ use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::base::reporting::quoted;
-use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, Pool, QuorumVoters};
-use crate::inject::agent_containers::InjectionConfig;
+use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, Pool};
+use crate::inject::agent_containers::{AgentVolumes, InjectionConfig};
 use crate::inject::injection_request::AttachRequest;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::mount::AgentMounts;
-use crate::inject::pod_patch::{PatchOperation, PodPatch};
 use crate::inject::pod_user::PodUser;
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
 use crate::inject::{
     agent_containers, injection_request, kafka_changes, kafka_output, mesh, mount, repair, volume_lists,
@@ -21,6 +18,7 @@ use crate::kubernetes::{
     CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, INIT_CONTAINER, INJECTED_ANNOTATION, RUN_VOLUME, SECRETS_ANNOTATION,
     SIDECAR_CONTAINER, annotation, annotation_lists, has_named, list, object_name, text,
 };
+use crate::manifest::{InjectionRefusal, KafkaContainer, PatchOperation, PodPatch};
 use crate::workloads::KafkaContainerMatch;
 use crate::{cluster, health};
 
@@ -43,6 +41,12 @@ pub struct ControllingOwner<'a> {
     pub service: Option<&'a str>,
     /// `None` if it is unknown.
     pub namespace: Option<&'a str>,
+}
+
+/// What the agent's containers take from a pod that fits its settings.
+struct CheckedPod {
+    user: PodUser,
+    kafka_mounts: AgentMounts,
 }
 
 impl<'a> ControllingOwner<'a> {
@@ -74,42 +78,69 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Adds kraftlet to a pod whose Kafka it configures.
 pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config: &InjectionConfig) -> PlanResult {
     let mut kafka = KafkaContainer::find(pod)?;
-    let (name, profile) = (kafka.name, kafka.profile());
     let pool = pool(set.name, cluster)?;
-    let environment = cluster::entry_point_environment(kafka.list("env"));
-    let properties = cluster::properties_from_variables(&environment, profile, cluster).map_err(|findings| {
-        InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {name}: {}", findings.join("; ")))
-    });
-    let (user, kafka_mounts) = (PodUser::of(&kafka), AgentMounts::of(&kafka, cluster));
-    InjectionRefusal::join([
-        check_service(set, pool).err(),
-        check_run_folder(cluster).err(),
-        properties.err(),
-        user.as_ref().err().cloned(),
-        check_secrets(&kafka, cluster).err(),
-        kafka_mounts.as_ref().err().cloned(),
-        add_cluster_label(&mut kafka.patch, &cluster.name).err(),
-    ])?;
-    let (user, kafka_mounts) = (user?, kafka_mounts?);
+    let CheckedPod { user, kafka_mounts } = check_and_label(&mut kafka, set, pool, cluster)?;
+    kafka_mounts.check_disks(&mut kafka, pool, cluster)?;
+    mount::check_image_volumes(&mut kafka, cluster)?;
+    add_warnings(&mut kafka, cluster);
+
+    // The pod as a whole.
     let grace = health::shutdown_timeouts(cluster.agent.termination_grace_period_seconds).grace_period.as_secs();
     set_pod_fields(&mut kafka.patch, user, grace);
-    let is_formed_voter = cluster.formed && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
-    kafka_mounts.check_disks(&mut kafka, is_formed_voter)?;
-    mount::check_image_volumes(&mut kafka, cluster)?;
-    kafka.patch.warnings.extend(release_warning(&kafka, cluster));
-    let init_containers = list(pod.get("spec"), "initContainers");
-    kafka.patch.warnings.extend(mesh::init_network_warning(pod, init_containers, INIT_CONTAINER));
-    let (volumes, own_mounts) = agent_containers::volumes(pod, cluster, set.namespace)?;
+    let AgentVolumes { volumes, mounts } = agent_containers::volumes(pod, cluster, set.namespace)?;
     add_items(&mut kafka.patch, "volumes", volumes);
     volume_lists::add(&mut kafka.patch, VOLUMES_WITHOUT_BACKUP, &[RUN_VOLUME]);
-    let without_effect = cluster::variables_without_effect(&environment, profile);
-    kafka.patch.warnings.extend(without_effect.map(|names| format!("container {name}: {names}")));
+
+    // Kafka's container: its command, its log, its probe and its preStop hook.
     kafka_changes::manage(&mut kafka, cluster)?;
     kafka_output::add(&mut kafka, user, &cluster.templates.run_folder.to_string());
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
-    let containers = agent_containers::init_and_sidecar(&kafka, cluster, own_mounts, &kafka_mounts, config)?;
+
+    let containers = agent_containers::init_and_sidecar(&kafka, cluster, mounts, &kafka_mounts, config)?;
     add_items(&mut kafka.patch, "initContainers", containers);
     Ok(record_version(kafka.patch))
+}
+
+/// Checks that the pod fits the settings, and gives it the cluster's label. The refusal has all that is wrong.
+fn check_and_label(
+    kafka: &mut KafkaContainer<'_>,
+    set: ControllingOwner<'_>,
+    pool: &Pool,
+    cluster: &Cluster,
+) -> Result<CheckedPod, InjectionRefusal> {
+    let user = PodUser::of(kafka);
+    let kafka_mounts = AgentMounts::of(kafka, cluster);
+    InjectionRefusal::join([
+        check_service(set, pool).err(),
+        check_run_folder(cluster).err(),
+        check_variables(kafka, cluster).err(),
+        user.as_ref().err().cloned(),
+        check_secrets(kafka, cluster).err(),
+        kafka_mounts.as_ref().err().cloned(),
+        add_cluster_label(&mut kafka.patch, &cluster.name).err(),
+    ])?;
+    Ok(CheckedPod { user: user?, kafka_mounts: kafka_mounts? })
+}
+
+fn check_variables(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    let environment = cluster::entry_point_environment(kafka.list("env"));
+    cluster::properties_from_variables(&environment, kafka.profile(), cluster).map(drop).map_err(|findings| {
+        InjectionRefusal::new(Reason::PropertiesInvalid, format!("container {}: {}", kafka.name, findings.join("; ")))
+    })
+}
+
+fn add_warnings(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) {
+    let pod = kafka.patch.pod;
+    kafka.patch.warnings.extend(release_warning(kafka, cluster));
+    kafka.patch.warnings.extend(mesh::init_network_warning(
+        pod,
+        list(pod.get("spec"), "initContainers"),
+        INIT_CONTAINER,
+    ));
+
+    let environment = cluster::entry_point_environment(kafka.list("env"));
+    let without_effect = cluster::variables_without_effect(&environment, kafka.profile());
+    kafka.patch.warnings.extend(without_effect.map(|names| format!("container {}: {names}", kafka.name)));
 }
 
 /// A pod with certificates from the signer cannot start without the signer's CA. [`manage`] does not check this, because
@@ -128,6 +159,7 @@ pub(crate) fn attach(object: &Value, pod: &Value, request: &AttachRequest, confi
     let mut kafka = KafkaContainer::find(pod)?;
     let name = kafka.name;
     mount::check_attached_file(&mut kafka, &request.server_properties)?;
+
     // Kubernetes' default is 30 s (`v1.DefaultTerminationGracePeriodSeconds`).
     let grace = pod.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_u64).unwrap_or(30);
     let sidecar = agent_containers::attached_sidecar(&kafka, request, grace, config)?;
@@ -138,6 +170,7 @@ pub(crate) fn attach(object: &Value, pod: &Value, request: &AttachRequest, confi
     if kafka.matched_by != KafkaContainerMatch::Certain {
         kafka.patch.set("/metadata/annotations", CONTAINER_ANNOTATION, json!(name));
     }
+
     for mount in kafka.list("volumeMounts").iter().filter(|mount| mount.get("subPathExpr").is_some()) {
         let path = quoted(text(mount, "mountPath").unwrap_or_default());
         let message = format!("the sidecar cannot read {path}, because the mount has a `subPathExpr`");
@@ -145,6 +178,7 @@ pub(crate) fn attach(object: &Value, pod: &Value, request: &AttachRequest, confi
     }
     let release = request.kafka_version.as_deref().and_then(|text| text.parse::<KafkaVersion>().ok());
     kafka.patch.warnings.extend(release.and_then(KafkaVersion::newer_release_warning));
+
     kafka_changes::add_probe_and_hook(&mut kafka, &AgentSettings::default(), grace);
     add_items(&mut kafka.patch, "volumes", agent_containers::attached_volumes(request));
     volume_lists::add(&mut kafka.patch, VOLUMES_WITHOUT_BACKUP, &[RUN_VOLUME]);
@@ -246,6 +280,7 @@ fn set_pod_fields(patch: &mut PodPatch<'_>, user: PodUser, grace: u64) {
     if spec.get("enableServiceLinks") != Some(&Value::Bool(false)) {
         patch.set("/spec", "enableServiceLinks", json!(false));
     }
+
     let security = spec.get("securityContext").unwrap_or(&Value::Null);
     if security.get("fsGroup").is_none()
         && let PodUser::Fixed { group, .. } = user
@@ -282,6 +317,7 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
             repaired.push(format!("{key} {name}: {changed} was changed after the injection and is restored"));
         }
     }
+
     all.extend(missing.iter().cloned());
     let is_reordered = key == "initContainers" && mesh::start_init_before_redirection(&mut all, INIT_CONTAINER);
     if repaired.is_empty() && !is_reordered {

@@ -3,9 +3,8 @@
 use serde_json::{Map, Value, json};
 
 use crate::base::Reason;
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{USER_ANNOTATION, annotation};
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PodUser {

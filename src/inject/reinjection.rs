@@ -11,15 +11,14 @@ use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::base::reporting::quoted;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
-use crate::inject::pod_patch::{PatchOperation, PodPatch, escaped};
-use crate::inject::refusal::InjectionRefusal;
-use crate::inject::{agent_containers, mesh, pod_patch, pod_user, removal, user_additions};
+use crate::inject::{agent_containers, mesh, pod_user, removal, user_additions};
 use crate::kubernetes::{
     AGENT_CONTAINERS, CONTAINER_ANNOTATION, INIT_CONTAINER, INJECTED_ANNOTATION, SIDECAR_CONTAINER, annotation,
     has_named, list, text,
 };
+use crate::manifest;
+use crate::manifest::{InjectionRefusal, KafkaContainer, PatchOperation, PodPatch, escaped};
 
 /// What happens to an injection of this release. That of an earlier release is always replaced, with its image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -106,7 +105,7 @@ fn uninjected(pod: &Value, kafka_name: &str) -> Result<Value, InjectionRefusal> 
 }
 
 fn patched(mut pod: Value, operations: &[PatchOperation]) -> Result<Value, InjectionRefusal> {
-    pod_patch::apply_patch(&mut pod, "", operations).ok_or_else(not_editable)?;
+    manifest::apply_patch(&mut pod, "", operations).ok_or_else(not_editable)?;
     Ok(pod)
 }
 

@@ -9,15 +9,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::agent_api::PRESTOP_PATH;
-use crate::cluster;
 use crate::inject::kafka_changes::CLASS_PATH;
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::pod_patch::{PatchOperation, escaped, unescaped};
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::repair::contains_injected;
 use crate::inject::volume_lists::{EVICTABLE_VOLUMES, VOLUMES_WITHOUT_BACKUP};
-use crate::inject::{agent_containers, kafka_changes, kafka_output, pod_patch, server_options};
+use crate::inject::{agent_containers, kafka_changes, kafka_output, server_options};
 use crate::kubernetes::{AGENT_CONTAINERS, INJECTED_ANNOTATION, RUN_VOLUME, SIDECAR_CONTAINER, annotation, list, text};
+use crate::manifest::{InjectionRefusal, KafkaContainer, PatchOperation, escaped, unescaped};
+use crate::{cluster, manifest};
 
 #[derive(Debug, Default)]
 pub(crate) struct RemovalPlan {
@@ -50,7 +48,7 @@ impl RemovalPlan {
     /// The pod after the removal; `None` if this is not the plan for it.
     pub(crate) fn apply(&self, pod: &Value) -> Option<Value> {
         let mut pod = pod.clone();
-        pod_patch::apply_patch(&mut pod, "", &self.operations)?;
+        manifest::apply_patch(&mut pod, "", &self.operations)?;
         self.removed.iter().try_for_each(|pointer| remove(&mut pod, pointer))?;
         Some(pod)
     }

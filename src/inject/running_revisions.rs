@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::base::{Finding, Reason};
 use crate::cluster;
-use crate::inject::stored_settings::settings_text;
 use crate::kubernetes::{REVISION_ANNOTATION, annotation_lists};
+use crate::manifest::settings_text;
 use crate::workloads::Pod;
 
 /// The revisions of the settings with which a Kafka runs, each with one of its pods.

@@ -13,11 +13,11 @@ use crate::base::Reason;
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::companions::CompanionDeletion;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::NodeId;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, STOPPED_REPLICAS_ANNOTATION, annotation, annotation_lists, is_dns_name, lists, object_name,
 };
+use crate::manifest::InjectionRefusal;
 use crate::workloads::{ClaimRetention, StatefulSet};
 
 /// The change of a StatefulSet or of its `Scale` to fewer replicas, or the deletion of a StatefulSet.

@@ -3,9 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::cluster;
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::pod_patch::PatchOperation;
 use crate::kubernetes::{has_named, position_of_named, text};
+use crate::manifest::{KafkaContainer, PatchOperation};
 
 /// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
 /// That variable would also apply to Kafka's tools in the container, and mix their log with their output.

@@ -8,12 +8,11 @@ use serde_json::Value;
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
 use crate::cluster::{Cluster, ClusterIdentity, Pool, SettingsUpdate, id_refusal};
-use crate::inject::refusal::InjectionRefusal;
 use crate::inject::running_revisions::{RunningRevisions, changed_staged_key};
-use crate::inject::stored_settings::parse_settings;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
 };
+use crate::manifest::{InjectionRefusal, parse_settings};
 use crate::workloads::StatefulSet;
 
 /// The change from one ConfigMap with valid settings to another.

@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::{Cluster, Pool, PropertyOrigin, UNKNOWN_VALUE, UnseenInputs};
-use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::text;
+use crate::manifest::KafkaContainer;
 
 /// The API server passes on at most 4096 characters of warnings.
 const MAX_WARNINGS: usize = 16;

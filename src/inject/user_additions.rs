@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde_json::{Map, Value};
 
 use crate::certificates::SIGNER_CA;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::pod_user::ID_KEYS;
 use crate::inject::repair::{contains_injected, identity};
 use crate::inject::{agent_containers, mesh, server_options};
 use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, has_named, list, text};
+use crate::manifest::KafkaContainer;
 
 /// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent.
 pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>) {

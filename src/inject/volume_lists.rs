@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::inject::pod_patch::PodPatch;
 use crate::kubernetes::annotation;
+use crate::manifest::PodPatch;
 
 /// cluster-autoscaler removes no machine with a pod that has an `emptyDir` on disk, unless this annotation lists the
 /// volume (`HasBlockingLocalStorage`).

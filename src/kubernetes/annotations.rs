@@ -32,6 +32,9 @@ pub const IMAGE_RELEASE_VARIABLE: &str = "KRAFTLET_IMAGE_RELEASE";
 /// For `kraftlet sidecar`: `runFolder` of the settings, if it is not the default.
 pub const RUN_FOLDER_VARIABLE: &str = "KRAFTLET_RUN_FOLDER";
 
+/// The namespace of webhook and signer.
+pub const SYSTEM_NAMESPACE: &str = "kraftlet-system";
+
 /// The name of the ConfigMap with the settings, if the sidecar is to watch it.
 pub const CONFIG_MAP_VARIABLE: &str = "KRAFTLET_CONFIG_MAP";
 

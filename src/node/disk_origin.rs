@@ -15,7 +15,7 @@ use crate::kafka::ClusterId;
 use crate::node::inputs::NodeInputs;
 use crate::node::notes::NOTE_MODE;
 
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskOrigin {
     format_version: u32,
@@ -41,10 +41,10 @@ impl DiskOrigin {
     }
 
     /// Notes the present place, if anything depends on it. A failure is only a warning, so that a full disk still starts.
-    pub fn update(metadata_log_dir: &Path, inputs: &NodeInputs) -> Option<Finding> {
+    pub fn update(noted: Option<&Self>, metadata_log_dir: &Path, inputs: &NodeInputs) -> Option<Finding> {
         let present = Self::present(inputs)?;
-        let is_needed = match Self::read(metadata_log_dir, &inputs.cluster_id) {
-            Some(noted) => noted != present,
+        let is_needed = match noted {
+            Some(noted) => *noted != present,
             None => present.has_signer_ca || has_other_voters_in(&format!("{}-copy", present.namespace), inputs),
         };
         if !is_needed {

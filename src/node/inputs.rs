@@ -20,7 +20,7 @@ use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, PodMetad
 use crate::node::password_file::{password_warning, read_password, read_store_password};
 use crate::pki::StorePassword;
 use crate::program::{CommandError, Exit, print_note};
-use crate::{cluster, inject, kubernetes, state};
+use crate::{cluster, kubernetes, manifest, state};
 
 const DEFAULT_SETTINGS: &str = "/etc/kraftlet/cluster.yaml";
 
@@ -91,7 +91,7 @@ pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), Co
         error.with_notes(vec![Severity::Note.label(format_args!("only if the cluster has never run: {steps}"))])
     })?;
     let inputs = read_for_pod(cluster, args)?;
-    let in_manifests = inject::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
+    let in_manifests = manifest::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
     let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
     let settings = cluster::parse_settings_tree(text)
         .map_err(|finding| CommandError::new(Exit::Usage, Reason::SettingsInvalid, finding.message))?;
@@ -148,7 +148,7 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
     }
     let mut pod = read_pod_inputs(args)?;
     let text = std::str::from_utf8(&bytes).unwrap_or_default();
-    if let Some((variables, profile)) = inject::kafka_variables(text, pod.facts.name.stateful_set()) {
+    if let Some((variables, profile)) = manifest::kafka_variables(text, pod.facts.name.stateful_set()) {
         pod.environment.extend(variables);
         pod.image_profile = args.image_profile.unwrap_or(profile);
     }
@@ -313,7 +313,7 @@ fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, Comma
 fn parse_settings_or_manifests(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
     let file = path.display().to_string();
     cluster::parse_settings(&file, bytes).or_else(|problems| {
-        match inject::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
+        match manifest::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),

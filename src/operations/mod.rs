@@ -20,3 +20,4 @@ pub mod recovery;
 pub mod properties;
 pub mod access;
 pub mod rotation;
+pub mod life;

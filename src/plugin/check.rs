@@ -14,6 +14,7 @@ use crate::doctor;
 use crate::doctor::{DoctorView, SIGNER, WEBHOOK};
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, ResourcePath, SERVING_CA_CONFIG_MAP, SETTINGS_KEY, SIGNER_LEASE,
+    SYSTEM_NAMESPACE,
 };
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
@@ -47,12 +48,10 @@ struct Deployments {
 
 const NO_SIGNER: &str = "the signer, which is not installed";
 
-/// The names in manifests/chart.
-pub(crate) const NAMESPACE: &str = "kraftlet-system";
 const CONFIGURATION: &str = "kraftlet";
 
 /// The webhook configurations exclude these namespaces.
-const WITHOUT_WEBHOOK: [&str; 3] = ["kube-system", "kube-node-lease", NAMESPACE];
+const WITHOUT_WEBHOOK: [&str; 3] = ["kube-system", "kube-node-lease", SYSTEM_NAMESPACE];
 
 /// If a firewall drops its packets, the API server waits ten seconds for the webhook, and at most 30 for any other.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(45);
@@ -72,8 +71,9 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<Comm
     with_api(cluster, CommandAccess::ReadOnly, async |api| {
         let report = check(cluster, &api, args.pre).await;
         let report = report.map_err(|error| CommandAccess::ReadOnly.api_failure("cannot check", &error))?;
-        let nodes = vec![if args.pre { "Kubernetes" } else { NAMESPACE }.to_owned()];
-        let location = &DoctorLocation::Cluster { flags: cluster.kubeconfig.flags(NAMESPACE), cluster: String::new() };
+        let nodes = vec![if args.pre { "Kubernetes" } else { SYSTEM_NAMESPACE }.to_owned()];
+        let location =
+            &DoctorLocation::Cluster { flags: cluster.kubeconfig.flags(SYSTEM_NAMESPACE), cluster: String::new() };
         let mut output = DoctorView { report: &report, nodes, location, duration: begun.elapsed() }.render(args.output);
         if args.output == OutputFormat::Table && !report.all.is_empty() {
             output.text.push_str("docs/reference/messages.md#installation has a remedy for each reason.\n");
@@ -154,8 +154,8 @@ async fn check_components(
 
 impl Deployments {
     async fn read(api: &ApiClient) -> ApiResult<Self> {
-        let webhook = api.find(&ApiResource::DEPLOYMENTS.named(NAMESPACE, WEBHOOK)?).await?;
-        let signer = api.find(&ApiResource::DEPLOYMENTS.named(NAMESPACE, SIGNER)?).await?;
+        let webhook = api.find(&ApiResource::DEPLOYMENTS.named(SYSTEM_NAMESPACE, WEBHOOK)?).await?;
+        let signer = api.find(&ApiResource::DEPLOYMENTS.named(SYSTEM_NAMESPACE, SIGNER)?).await?;
         Ok(Self { webhook, signer })
     }
 
@@ -167,7 +167,7 @@ impl Deployments {
     async fn check_replicas(&self, api: &ApiClient, report: &mut DoctorReport) -> ApiResult<bool> {
         let deployments = self.all();
         // They are only evidence, so they may be unreadable.
-        let pods = api.list(&ApiResource::PODS.in_namespace(NAMESPACE)?, COMPONENT).await.unwrap_or_default();
+        let pods = api.list(&ApiResource::PODS.in_namespace(SYSTEM_NAMESPACE)?, COMPONENT).await.unwrap_or_default();
         let unavailable: Vec<_> = deployments.iter().filter_map(|one| doctor::check_replicas(one, &pods)).collect();
         let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
         report.add_checks(deployments.len(), unavailable);
@@ -188,9 +188,9 @@ async fn check_webhook(api: &ApiClient, mutating: &Value, now: SystemTime, repor
 }
 
 async fn check_signer(api: &ApiClient, now: SystemTime, report: &mut DoctorReport) -> ApiResult<()> {
-    let lease = api.find::<Value>(&ApiResource::LEASES.named(NAMESPACE, SIGNER_LEASE)?).await?;
+    let lease = api.find::<Value>(&ApiResource::LEASES.named(SYSTEM_NAMESPACE, SIGNER_LEASE)?).await?;
     report.add_check(doctor::check_signer_leader(&lease.unwrap_or_default(), now));
-    let ca = api.find::<Value>(&ApiResource::CONFIG_MAPS.named(NAMESPACE, SERVING_CA_CONFIG_MAP)?).await?;
+    let ca = api.find::<Value>(&ApiResource::CONFIG_MAPS.named(SYSTEM_NAMESPACE, SERVING_CA_CONFIG_MAP)?).await?;
     report.add_check(doctor::check_signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
 }

@@ -12,9 +12,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use zeroize::Zeroizing;
 
+use crate::base::reporting::ShellQuoted;
 use crate::base::{HasReason, Reason, ReportedError, yaml};
 use crate::cluster::{Listener, parse_lifetime};
-use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::CLUSTER_ANNOTATION;
 use crate::pki::{Certificate, KeyAlgorithm, PrivateKey, StorePassword, generate_key, random_hex};
 use crate::plugin::client_signing::{SignedCertificate, WantedCertificate, signing_failure};

@@ -17,7 +17,6 @@ mod renew;
 mod forget_old_trust;
 mod log_level;
 mod restart;
-mod life;
 mod completion;
 
 pub use decisions::restart_order::{ObservedPod, check_restarted};
@@ -29,17 +28,17 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::operations::access::{KubectlClientsArgs, KubectlRevokeArgs};
 use crate::operations::adoption::KubectlAdoptArgs;
+use crate::operations::life::{KubectlEnlargeArgs, KubectlRemoveArgs, KubectlStartArgs, KubectlStopArgs};
 use crate::operations::membership::{KubectlDrainArgs, KubectlRebalanceArgs, KubectlScaleArgs, KubectlUpgradeArgs};
 use crate::operations::recovery::KubectlRecoverQuorumArgs;
 use crate::operations::replacement::KubectlReplaceArgs;
 use crate::operations::rotation::KubectlRotateCaArgs;
-use crate::operations::{access, adoption, membership, recovery, replacement, rotation};
+use crate::operations::{access, adoption, life, membership, recovery, replacement, rotation};
 use crate::plugin::check::KubectlCheckArgs;
 use crate::plugin::client::KubectlClientArgs;
 use crate::plugin::doctor::KubectlDoctorArgs;
 use crate::plugin::explain::KubectlExplainArgs;
 use crate::plugin::forget_old_trust::KubectlForgetOldTrustArgs;
-use crate::plugin::life::{KubectlEnlargeArgs, KubectlRemoveArgs, KubectlStartArgs, KubectlStopArgs};
 use crate::plugin::log_level::KubectlLogLevelArgs;
 use crate::plugin::renew::KubectlRenewArgs;
 use crate::plugin::restart::KubectlRestartArgs;

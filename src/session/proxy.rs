@@ -25,9 +25,8 @@ use nix::unistd::mkdtemp;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, ShellQuoted};
 use crate::base::{Reason, Severity};
-use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::{ApiClient, KubectlForwards, KubectlProcess};
 use crate::program::{CommandError, Exit, print_note};
 use crate::session::network_proxy::uses_proxy_variable;

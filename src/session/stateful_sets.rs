@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::inject;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath, is_dns_name};
+use crate::manifest;
 use crate::workloads::{ClusterPod, StatefulSet};
 
 /// By the names of namespace and cluster.
@@ -46,5 +46,5 @@ async fn cluster_name(api: &ApiClient, namespace: &str, config_map: &str, pods: 
         Err(error) if error.is_not_found() || error.is_forbidden() => Value::Null,
         read => read?,
     };
-    Ok(inject::parse_settings(&stored).map_or_else(|_| config_map.to_owned(), |cluster| cluster.name.clone()))
+    Ok(manifest::parse_settings(&stored).map_or_else(|_| config_map.to_owned(), |cluster| cluster.name.clone()))
 }

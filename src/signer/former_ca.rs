@@ -15,18 +15,15 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust::PublishedTrust;
 use crate::state;
 use crate::state::{
-    ALLOWED_NAMES, CA_ANNOTATION, CaOwner, CaSecret, FORMAT, INPUT, INPUT_REFUSED, LEAVES_UNTIL, NEXT_TRUSTED_SINCE,
-    OLD_UNTIL, RESTORE, REVISION, ROTATE, TENANT,
+    ALLOWED_NAMES, CA_ANNOTATION, CaOwner, CaSecret, FORMAT, FORMER_CLUSTER_LABEL, FORMER_NAMESPACE_LABEL, INPUT,
+    INPUT_REFUSED, LEAVES_UNTIL, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, REVISION, ROTATE, TENANT, former_ca_labels,
+    former_ca_selector,
 };
 
 #[derive(Debug)]
 pub(crate) struct FormerCa(CaSecret);
 
 const NAME_PREFIX: &str = "former-ca-";
-
-/// The name of a CA's Secret can be too long for the value of one label.
-const NAMESPACE_LABEL: &str = "kraftlet.dev/former-namespace";
-const CLUSTER_LABEL: &str = "kraftlet.dev/former-cluster";
 
 const SET_ASIDE_AT: &str = "kraftlet.dev/set-aside-at";
 
@@ -56,7 +53,7 @@ impl FormerCa {
         let digest = Fingerprint::of(&Zeroizing::new(parts.concat())).stored_prefix();
         let empty = CaSecret::empty(&secret.metadata.namespace, &format!("{NAME_PREFIX}{digest}"));
         let mut copy = state::in_current_format(with_ca_of(empty, secret));
-        copy.metadata.labels.extend(labels(owner).map(|(name, value)| (name.to_owned(), value.to_owned())));
+        copy.metadata.labels.extend(former_ca_labels(owner).map(|(name, value)| (name.to_owned(), value.to_owned())));
         copy.metadata.annotations.insert(CA_ANNOTATION.to_owned(), owner.to_string());
         let now = Timestamp::try_from(now).unwrap_or_default();
         copy.metadata.annotations.insert(SET_ASIDE_AT.to_owned(), now.to_string());
@@ -132,13 +129,9 @@ pub(crate) fn without_ca(mut secret: CaSecret) -> CaSecret {
 /// The cluster whose CA is set aside in a Secret with these labels.
 pub(crate) fn labelled_owner(labels: &BTreeMap<String, String>) -> Option<CaOwner> {
     Some(CaOwner::Cluster {
-        namespace: labels.get(NAMESPACE_LABEL)?.clone(),
-        cluster: labels.get(CLUSTER_LABEL)?.clone(),
+        namespace: labels.get(FORMER_NAMESPACE_LABEL)?.clone(),
+        cluster: labels.get(FORMER_CLUSTER_LABEL)?.clone(),
     })
-}
-
-pub(crate) fn selector(owner: &CaOwner) -> String {
-    labels(owner).map(|(name, value)| format!("{name}={value}")).join(",")
 }
 
 /// Refuses to add `copy` to the maximum number of CAs.
@@ -150,7 +143,7 @@ pub(crate) fn check_room(owner: &CaOwner, former: &[FormerCa], copy: &FormerCa) 
         "{MAX_FORMER_CAS} earlier CAs of {owner} are set aside, which is the maximum; delete those that no cluster \
          needs again, from this list: kubectl get secrets -n {} -l {}",
         copy.0.metadata.namespace,
-        selector(owner)
+        former_ca_selector(owner)
     );
     Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLimitExceeded, message))
 }
@@ -162,11 +155,4 @@ fn with_ca_of(secret: CaSecret, source: &CaSecret) -> CaSecret {
     annotations.retain(|name, _| ANNOTATIONS_OF_CA.contains(&name.as_str()));
     secret.metadata.annotations.extend(annotations);
     secret
-}
-
-fn labels(owner: &CaOwner) -> [(&'static str, &str); 2] {
-    match owner {
-        CaOwner::Cluster { namespace, cluster } => [(NAMESPACE_LABEL, namespace), (CLUSTER_LABEL, cluster)],
-        CaOwner::Signer => [(NAMESPACE_LABEL, ""), (CLUSTER_LABEL, "")],
-    }
 }

@@ -16,7 +16,7 @@ use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 use crate::signer::former_ca;
 use crate::signer::former_ca::FormerCa;
 use crate::signer::refusal::SignerRefusal;
-use crate::state::{CaOwner, CaSecret};
+use crate::state::{CaOwner, CaSecret, former_ca_selector};
 
 #[derive(Debug)]
 pub(crate) struct FormerCaStore {
@@ -54,7 +54,7 @@ impl FormerCaStore {
     pub(crate) async fn list(&self, owner: &CaOwner) -> Result<Vec<FormerCa>, SignerRefusal> {
         let path =
             ApiResource::SECRETS.in_namespace(self.api.namespace()).map_err(SignerRefusal::api_error(SECRETS))?;
-        let secrets = self.api.list(&path, &former_ca::selector(owner)).await;
+        let secrets = self.api.list(&path, &former_ca_selector(owner)).await;
         let secrets = secrets.map_err(SignerRefusal::api_error(SECRETS))?;
         let mut former = Vec::from_iter(secrets.into_iter().filter_map(|secret| FormerCa::from_secret(owner, secret)));
         former.sort_by_key(|ca| Reverse(ca.set_aside_at()));

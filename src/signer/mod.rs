@@ -49,7 +49,6 @@ pub use ca_status::{LIMITED_CA, ca_deadline, leaves_end_within_days};
 pub use ca_store::store::CaStore;
 pub use ca_tenant::CaRequester;
 pub use client_certificates::{ClientRequest, new_client_request, parse_client_name};
-pub(crate) use former_ca::selector as former_ca_selector;
 pub use lease_client::Leadership;
 pub use lost_cas::LostCas;
 pub use metrics::{CaDeadlines, SignerMetrics};

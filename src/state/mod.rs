@@ -23,6 +23,7 @@ mod config_maps;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub(crate) use ca::former::{FORMER_CLUSTER_LABEL, FORMER_NAMESPACE_LABEL, former_ca_labels, former_ca_selector};
 pub(crate) use ca::import::{KEY_KEPT, retired_cas, with_unknown_clients};
 pub use ca::import::{first_copy, import_ca};
 pub use ca::input::parse_input;

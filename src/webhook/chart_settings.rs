@@ -10,12 +10,13 @@ use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::IDENTITY_KEY;
-use crate::inject;
-use crate::inject::{AdmissionRequest, InjectionRefusal};
+use crate::inject::AdmissionRequest;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiResource, CHART_ANNOTATION, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, STOPPED_ANNOTATION,
     annotation, annotation_lists, is_dns_name,
 };
+use crate::manifest;
+use crate::manifest::InjectionRefusal;
 use crate::state::STATE_CONFIG_MAP;
 use crate::webhook::settings_changes::SettingsChange;
 use crate::workloads::Pod;
@@ -57,7 +58,7 @@ pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
         return Ok(());
     }
     let Some(release) = chart.split('/').next().filter(|release| is_dns_name(release)) else { return Ok(()) };
-    let Ok(cluster) = inject::parse_settings(object) else { return Ok(()) };
+    let Ok(cluster) = manifest::parse_settings(object) else { return Ok(()) };
     let running = other_settings(change, release, &cluster.name).await?;
     let recorded = other_recorded_clusters(&change.read(STATE_CONFIG_MAP).await?, &cluster.name);
     for other in running.union(&recorded) {

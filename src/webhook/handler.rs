@@ -17,10 +17,10 @@ use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIME
 use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{
-    AdmissionRequest, CompanionDeletion, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest,
-    PlanResult, ScaleDown,
+    AdmissionRequest, CompanionDeletion, InjectionConfig, InjectionPlan, InjectionRequest, PlanResult, ScaleDown,
 };
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
+use crate::manifest::InjectionRefusal;
 use crate::program::{response, text_response};
 use crate::webhook::companion_deletions::CompanionDeletions;
 use crate::webhook::disruptions::checks::{DisruptionChecks, InjectionInputs};
@@ -511,7 +511,7 @@ mod tests {
                 .settings("prod", "events", Freshness::Recent, IpAddr::V4(Ipv4Addr::LOCALHOST))
                 .await
                 .unwrap_err();
-            assert_eq!(refusal, inject::settings_missing("prod", "events"));
+            assert_eq!(refusal, crate::manifest::settings_missing("prod", "events"));
         }
     }
 

@@ -11,8 +11,8 @@ use serde_json::json;
 
 use crate::base::HasReason;
 use crate::base::reporting::rfc3339;
-use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
+use crate::manifest::InjectionRefusal;
 
 pub(crate) async fn record(api: &ApiClient, name: &str, refusal: &InjectionRefusal) -> ApiResult<()> {
     let condition = json!({

@@ -10,15 +10,16 @@ use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, IDENTITY_KEY};
-use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, InjectionRefusal, PlanResult, RunningRevisions};
+use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, PlanResult, RunningRevisions};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, TENANT_PAGE_SIZE, annotation,
     annotation_lists,
 };
+use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
 use crate::webhook::state_keeper::COPY_INTERVAL;
 use crate::workloads::{Pod, StatefulSet};
-use crate::{inject, state};
+use crate::{inject, manifest, state};
 
 pub(crate) struct SettingsChange<'a, F> {
     pub api: &'a ApiClient,
@@ -62,7 +63,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     async fn check_change(&self, before: &Value, after: &Value) -> Result<Vec<String>, InjectionRefusal> {
         let namespace = &self.request.namespace;
         let mut warnings = Vec::new();
-        let Ok(cluster) = inject::parse_settings(before) else { return Ok(warnings) };
+        let Ok(cluster) = manifest::parse_settings(before) else { return Ok(warnings) };
         if !after.is_null() {
             let mut review = ChangeReview::new(&cluster, before, after, namespace)?;
             let sets = self.read_stateful_sets(review.needed_stateful_sets()).await?;

@@ -14,9 +14,10 @@ use tokio::time::{Instant, sleep};
 use crate::base::network::{RateLimiter, TokenBucketRate};
 use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
-use crate::inject::{InjectionRefusal, ManagedStatefulSet, SettingsResult};
+use crate::inject::ManagedStatefulSet;
 use crate::kubernetes::{ApiClient, ApiError, ApiResource};
-use crate::{cluster, inject};
+use crate::manifest::{InjectionRefusal, SettingsResult};
+use crate::{cluster, manifest};
 
 #[derive(Debug)]
 pub(crate) struct SettingsReader {
@@ -229,14 +230,14 @@ impl SettingsReader {
             }
             found => found.map_err(unreadable)?,
         };
-        let yaml = inject::settings_text(&config_map);
+        let yaml = manifest::settings_text(&config_map);
         let bytes = yaml.map_or(0, cluster::max_memory_bytes);
         // Everything else in the ConfigMap was parsed too.
         self.count_bytes(namespace, from, bytes.max(config_map.to_string().len()));
         if yaml.is_none() {
-            return Ok((Err(inject::settings_missing(namespace, name)), bytes));
+            return Ok((Err(manifest::settings_missing(namespace, name)), bytes));
         }
-        Ok((inject::parse_settings(&config_map), bytes))
+        Ok((manifest::parse_settings(&config_map), bytes))
     }
 }
 

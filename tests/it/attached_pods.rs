@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use kraftlet::base::{HasReason, yaml};
-use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, PlanResult};
+use kraftlet::{inject, manifest};
 
 /// A pod with Strimzi's defaults: no user, and the group 0 for its disks.
 fn strimzi_pod() -> Value {
@@ -39,7 +39,7 @@ fn admitted(resource: &str, object: &Value) -> Result<Value, &'static str> {
     });
     let plan = inject::admit_without_sidecar(&request, outcome).map_err(|refusal| refusal.reason().name())?;
     let mut patched = object.clone();
-    inject::apply_patch(&mut patched, "", &plan.operations).unwrap();
+    manifest::apply_patch(&mut patched, "", &plan.operations).unwrap();
     Ok(patched)
 }
 

@@ -6,10 +6,10 @@ use base64::engine::general_purpose::STANDARD;
 use kraftlet::base::{HasReason, Reason, yaml};
 use kraftlet::cluster::Cluster;
 use kraftlet::inject::{
-    AdmissionRequest, ControllingOwner, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest,
-    ManifestInputs,
+    AdmissionRequest, ControllingOwner, InjectionConfig, InjectionPlan, InjectionRequest, ManifestInputs,
 };
-use kraftlet::{cluster, inject};
+use kraftlet::manifest::InjectionRefusal;
+use kraftlet::{cluster, inject, manifest};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -725,10 +725,10 @@ fn config_map(yaml: &str) -> Value {
     json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": yaml}})
 }
 
-fn review_settings(new: &Value, old: &Value) -> Result<(), inject::InjectionRefusal> {
+fn review_settings(new: &Value, old: &Value) -> Result<(), manifest::InjectionRefusal> {
     let requested = inject::requested_injection(&admission_request("configmaps", new, old))?;
     assert_eq!(requested, InjectionRequest::NotRequested);
-    let Ok(before) = inject::parse_settings(old) else { return Ok(()) };
+    let Ok(before) = manifest::parse_settings(old) else { return Ok(()) };
     inject::ChangeReview::new(&before, old, new, "prod")?.decide(None).map(drop)
 }
 
@@ -869,23 +869,23 @@ fn stateful_set_is_validated_at_admission() {
 fn stateful_set_may_be_applied_before_its_settings() {
     let (set, good) = (stateful_set, Arc::new(cluster("certificates: {node: {source: {signer: {}}}}\n")));
     let question = admission_request("statefulsets", &set(3), &Value::Null);
-    let early = inject::plan_managed(&question, Err(inject::settings_missing("prod", "events")), &injection_config());
+    let early = inject::plan_managed(&question, Err(manifest::settings_missing("prod", "events")), &injection_config());
     assert_eq!(
         early.unwrap().warnings,
         ["there is no ConfigMap events in namespace prod with the settings under the key cluster.yaml"]
     );
     let changed = self::admission_request("statefulsets", &set(3), &set(3));
-    let late = inject::plan_managed(&changed, Err(inject::settings_missing("prod", "events")), &injection_config());
+    let late = inject::plan_managed(&changed, Err(manifest::settings_missing("prod", "events")), &injection_config());
     assert_eq!(late.unwrap_err().reason().name(), "SettingsMissing");
     // A dry run stores no settings, and the StatefulSet may be applied before the settings in the same folder.
-    let missing = || Err(inject::settings_missing("prod", "events"));
+    let missing = || Err(manifest::settings_missing("prod", "events"));
     let dry = AdmissionRequest { dry_run: true, ..changed };
     assert_eq!(inject::plan_managed(&dry, missing(), &injection_config()).unwrap().warnings.len(), 1);
     let mut plain = set(3);
     plain["spec"]["template"]["metadata"]["annotations"] = json!({});
     let first = self::admission_request("statefulsets", &set(3), &plain);
     assert_eq!(inject::plan_managed(&first, missing(), &injection_config()).unwrap().warnings.len(), 1);
-    let without_key = inject::parse_settings(&json!({"metadata": {"name": "events"}, "data": {"a": "b"}}));
+    let without_key = manifest::parse_settings(&json!({"metadata": {"name": "events"}, "data": {"a": "b"}}));
     let wrong = inject::plan_managed(&question, without_key, &injection_config()).unwrap_err();
     assert_eq!(
         (wrong.reason().name(), wrong.to_string().as_str()),

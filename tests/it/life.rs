@@ -184,6 +184,23 @@ fn enlarge_reports_only_the_sizes_that_claims_have() {
 }
 
 #[test]
+fn enlarge_warns_a_script_about_the_controllers() {
+    let proxied = installed();
+    let settings = json!({
+        "apiVersion": "kraftlet.dev/v1", "kind": "KafkaCluster", "name": "events", "kafkaVersion": "4.4.0",
+        "quorum": {"type": "dynamic"}, "certificates": {"node": {"source": {"signer": {}}}},
+        "pools": [
+            {"statefulSet": "events", "roles": ["controller"], "replicas": 2, "nodeIds": {"first": 0}},
+            {"statefulSet": "brokers", "roles": ["broker"], "replicas": 1, "nodeIds": {"first": 1000}},
+        ],
+    });
+    proxied.objects.edit(CONFIG_MAP, |stored| stored["data"]["cluster.yaml"] = json!(settings.to_string()));
+    set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
+
+    check(&proxied, "enlarge events --size 20Gi", 0, "the controllers of events get 20Gi too");
+}
+
+#[test]
 fn enlarge_reads_a_size_in_thousandths() {
     let proxied = installed();
     proxied.objects.put(STATEFUL_SET, stateful_set("events", "1319413953331200m"));

@@ -1,8 +1,8 @@
 //! `kraftlet inject` and the webhook report what will not work in the pods.
 
 use kraftlet::base::{HasReason, Reason, yaml};
-use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
+use kraftlet::{inject, manifest};
 use serde_json::{Value, json};
 
 use crate::support::changed_manifests::changed;
@@ -44,7 +44,7 @@ fn of_webhook(manifest: &str, kind: &str) -> Vec<String> {
     if inject::requested_injection(&request).unwrap() == InjectionRequest::NotRequested {
         return inject::plan_unrequested(&request).warnings;
     }
-    let settings = inject::settings_in("", manifest).remove(0);
+    let settings = manifest::settings_in("", manifest).remove(0);
     inject::plan_managed(&request, settings, &InjectionConfig::default()).unwrap().warnings
 }
 

@@ -8,8 +8,8 @@ use std::process::Command;
 use serde_json::Value;
 
 use kraftlet::base::yaml;
-use kraftlet::inject;
 use kraftlet::kubernetes::TRUST_CONFIG_MAP;
+use kraftlet::manifest;
 
 fn files() -> Vec<PathBuf> {
     let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests");
@@ -72,7 +72,7 @@ fn settings_of_the_examples_are_valid() {
     for (file, object) in objects() {
         if object["kind"] == "ConfigMap" && object["data"].get("cluster.yaml").is_some() {
             found += 1;
-            let settings = inject::parse_settings(&object);
+            let settings = manifest::parse_settings(&object);
             assert!(settings.is_ok(), "{}: {}", file.display(), settings.unwrap_err());
         }
     }

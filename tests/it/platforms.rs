@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use kraftlet::inject;
 use kraftlet::inject::ManifestInputs;
+use kraftlet::{inject, manifest};
 use serde_json::{Value, json};
 
 use crate::support::injected_manifests::{injected, replaced, run, template};
@@ -44,9 +44,9 @@ fn admitted(pod: &Value, manifest: &str) -> (Value, Vec<String>) {
     pod["metadata"]["ownerReferences"] = json!([{"name": "events", "controller": true}]);
     pod["spec"]["subdomain"] = json!("events");
     let request = json!({"uid": "u", "resource": {"resource": "pods"}, "namespace": "prod", "object": pod});
-    let settings = inject::settings_in("", manifest).remove(0);
+    let settings = manifest::settings_in("", manifest).remove(0);
     let plan = inject::plan_managed(&serde_json::from_value(request).unwrap(), settings, &Default::default()).unwrap();
-    inject::apply_patch(&mut pod, "", &plan.operations).unwrap();
+    manifest::apply_patch(&mut pod, "", &plan.operations).unwrap();
     (pod, plan.warnings)
 }
 
@@ -373,10 +373,10 @@ fn pod_without_an_owner_is_admitted_only_from_a_backup() {
     ] {
         let mut pod = restored.clone();
         *pod.pointer_mut(pointer).unwrap() = value;
-        match inject::plan_pod(&pod, "prod", inject::settings_in("", &manifest).remove(0), &Default::default()) {
+        match inject::plan_pod(&pod, "prod", manifest::settings_in("", &manifest).remove(0), &Default::default()) {
             Ok(plan) => {
                 assert!(is_admitted, "{pointer}");
-                inject::apply_patch(&mut pod, "", &plan.operations).unwrap();
+                manifest::apply_patch(&mut pod, "", &plan.operations).unwrap();
                 assert_eq!(names(&pod["spec"]["initContainers"]), ["restore-wait", "kraftlet-init", "kraftlet"]);
             }
             Err(refusal) => assert!(!is_admitted && refusal.to_string().contains("no controlling owner"), "{refusal}"),

@@ -3,8 +3,8 @@
 use std::fs;
 use std::sync::Arc;
 
-use kraftlet::inject;
 use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionRequest, ManifestInputs};
+use kraftlet::{inject, manifest};
 use serde_json::{Value, json};
 
 use crate::support::injected_manifests::{IMAGE, injected, replaced, run, template};
@@ -33,7 +33,7 @@ fn admitted(template: &Value, manifest: &str) -> (Value, Vec<String>) {
     let plan = match inject::requested_injection(&request).unwrap() {
         InjectionRequest::Attach(attach) => inject::plan_attached(&request, &attach, &config),
         InjectionRequest::Manage { .. } | InjectionRequest::NotRequested => {
-            let cluster = inject::settings_in("", manifest).remove(0).unwrap();
+            let cluster = manifest::settings_in("", manifest).remove(0).unwrap();
             inject::plan_managed(&request, Ok(Arc::clone(&cluster)), &config)
         }
     };

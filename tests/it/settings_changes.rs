@@ -250,7 +250,6 @@ async fn admitted_change_names_what_it_does_not_do() {
         ("", &with_replicas(3).replace('3', "3, rack: a"), "pools[].rack"),
         ("", &listeners(&[CONTROLLER, INTERNAL]), "use two commits"),
         ("", &listeners_with("9092", "9192"), "the change of port"),
-        ("", "properties: {all: {min.insync.replicas: 1}}", "min.insync.replicas has no effect"),
         ("", "properties: {all: {offsets.topic.num.partitions: 5}}", "offsets.topic.num.partitions has no effect"),
         ("", "properties: {all: {listener.name.internal.ssl.enabled.protocols: TLSv1.2}}", "between old and new nodes"),
         (&secret.replace("source", "trust: [/a], source"), secret, "certificates.node.trust"),
@@ -308,5 +307,49 @@ async fn variable_that_init_refuses_stops_no_pod() {
             assert_eq!(response["allowed"], want, "{response}");
             assert_eq!(response.to_string().contains(variable["name"].as_str().unwrap()), !is_valid, "{response}");
         }
+    }
+}
+
+#[tokio::test]
+async fn commit_that_affects_other_clients_must_be_accepted() {
+    let open = "properties: {all: {allow.everyone.if.no.acl.found: true}}\n";
+    let with_right =
+        |topics: &str| format!("{open}clients: {{allow: [{{principal: 'User:CN=a', consume: [{topics}]}}]}}");
+    let without_certificates = listeners_with("9092", "9092, clientAuth: requested");
+    let anonymous = format!("{without_certificates}superUsers: ['User:ANONYMOUS']\n");
+
+    for (old, new, want) in [
+        (open, &with_right("'*'"), "locks out all clients"),
+        (&with_right("a*"), &with_right("a*, b"), "the topic \"b\""),
+        (&without_certificates, &anonymous, "whoever reaches listener CLIENT"),
+        ("superUsers: ['User:ANONYMOUS']", &anonymous, "whoever reaches listener CLIENT"),
+    ] {
+        assert_refused(old, new, want).await;
+        commit(new, old).await.unwrap();
+        commit(new, &format!("{new}\nstrictProperties: true")).await.unwrap();
+
+        let mut accepted = config_map(new);
+        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
+        update(&config_map(old), &accepted, Some(true)).await.unwrap();
+    }
+
+    commit(&with_right("a*"), &with_right("a*, ab")).await.unwrap();
+    assert!(commit(&with_right("a"), open).await.unwrap().concat().contains("is open to all"));
+}
+
+#[tokio::test]
+async fn right_that_matches_no_client_gets_a_warning() {
+    let login = listeners_with("9092", "9092, securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]");
+    for (entry, more, want) in [
+        ("principal: 'User:ledger', produce: [a]", "", true),
+        ("principal: 'User:ledger', produce: [a]", &login, false),
+        ("principal: 'User:CN=a, O=b', produce: [a]", "", true),
+        ("principal: 'User:CN=a,O=b', consume: [shop.*], groups: ['*']", "", false),
+        ("principal: 'User:CN=a', consume: [.*]", "", true),
+        ("principal: 'User:CN=a', groups: [.*]", "", true),
+        ("principal: 'User:CN=a', groups: ['a,b']", "", true),
+    ] {
+        let warnings = commit(more, &format!("{more}clients: {{allow: [{{{entry}}}]}}")).await.unwrap().concat();
+        assert_eq!(warnings.contains("clients.allow[0]"), want, "{entry}: {warnings}");
     }
 }

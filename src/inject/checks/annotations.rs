@@ -5,11 +5,11 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::nearest_name;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, CLIENT_ANNOTATION, CLUSTER_ANNOTATION, INJECT_ANNOTATION, POD_ANNOTATIONS,
     UNUSED_VALUES_ANNOTATION, annotation,
 };
+use crate::manifest::InjectionRefusal;
 
 /// The places in an object with a pod template where annotations end up by mistake, each with its description.
 const WRONG_PLACES: [(&str, &str); 7] = [

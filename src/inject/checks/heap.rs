@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::{quantity_bytes, text};
+use crate::manifest::KafkaContainer;
 
 pub(crate) fn warning(kafka: &KafkaContainer<'_>) -> Option<String> {
     let variable = kafka.list("env").iter().rfind(|variable| text(variable, "name") == Some("KAFKA_HEAP_OPTS"))?;

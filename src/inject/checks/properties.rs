@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::cluster;
 use crate::cluster::{Cluster, Pool, PropertyLine};
 use crate::inject::checks::{config_map, volumes};
-use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::{list, text};
+use crate::manifest::KafkaContainer;
 
 /// Finds a ConfigMap of the pod's namespace by its name.
 pub(crate) type ConfigMapLookup<'a> = &'a dyn Fn(&str) -> Option<&'a Value>;

@@ -5,10 +5,9 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::inject::checks::properties::ConfigMapLookup;
 use crate::inject::checks::{heap, names, properties, volumes};
-use crate::inject::kafka_container::KafkaContainer;
 use crate::inject::plan;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::object_name;
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 /// The warnings for a StatefulSet whose Kafka kraftlet configures. `namespace` is `None` if it is unknown.
 pub(crate) fn warnings(

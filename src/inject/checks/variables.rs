@@ -5,9 +5,8 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::{AUTHORIZER_KEY, Cluster};
-use crate::inject::kafka_container::KafkaContainer;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kafka::config_key;
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 /// Refuses a pod template that gains such a variable. Nothing overrides a variable, and the running agents do not see
 /// it, so they would let a pod stop that cannot start again. One that the old template has too does not block a repair.

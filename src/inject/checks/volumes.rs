@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::base::reporting::quoted;
 use crate::cluster::{Cluster, ConfiguredSource, Pool, Template};
 use crate::inject::fixed_mounts::fixed_mounts;
-use crate::inject::kafka_container::KafkaContainer;
 use crate::kubernetes::{list, object_name, text};
+use crate::manifest::KafkaContainer;
 
 /// The kubelet always mounts these read-only.
 const READ_ONLY_SOURCES: [&str; 5] = ["configMap", "secret", "projected", "downwardAPI", "image"];

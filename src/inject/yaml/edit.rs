@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 
 use crate::base::yaml;
 use crate::base::yaml::{YamlEntry, YamlNode, YamlValue};
-use crate::inject::pod_patch::escaped;
 use crate::inject::repair::identity;
 use crate::inject::yaml::lines::{dash_before, line_start, next_line_start};
+use crate::manifest::escaped;
 
 /// The rank of each JSON pointer. New keys of a mapping are written in this order; those without a rank come first.
 pub(crate) type KeyOrder = BTreeMap<String, usize>;
@@ -242,7 +242,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inject::pod_patch::PodPatch;
+    use crate::manifest::PodPatch;
 
     /// The operations have the same effect on the text as on the value.
     fn check(text: &str, change: impl FnOnce(&mut PodPatch<'_>), want: &str) {

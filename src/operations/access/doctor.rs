@@ -18,7 +18,8 @@ use crate::kubernetes::{
 use crate::operations::access::agent_reports::collect_clients;
 use crate::operations::access::application_pods::query_oldest;
 use crate::operations::access::client_checks;
-use crate::session::{ClusterSession, published_data, read_last_lines};
+use crate::session::{ClusterSession, read_last_lines};
+use crate::state::ConfigMapData;
 use crate::workloads::ClusterPod;
 
 pub(crate) async fn check_clients(
@@ -78,9 +79,8 @@ pub(crate) async fn check_applications(
 }
 
 /// Without the permission to read the ConfigMap, the settings are reported as unchecked already.
-pub(crate) async fn check_restore(session: &ClusterSession, report: &mut DoctorReport) {
-    let published = published_data(session).await.unwrap_or_default();
-    let restored_at = published.get(&restored_at_key(&session.cluster)).and_then(|text| text.parse().ok());
+pub(crate) fn check_restore(cluster: &str, published: &ConfigMapData, report: &mut DoctorReport) {
+    let restored_at = published.get(&restored_at_key(cluster)).and_then(|text| text.parse().ok());
     report.all.extend(restored_at.and_then(|at| client_checks::recent_restore(at, Timestamp::now())));
 }
 

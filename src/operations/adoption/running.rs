@@ -8,10 +8,10 @@ use zeroize::Zeroizing;
 
 use crate::base::{Reason, ReportedError};
 use crate::certificates::ReadFile;
-use crate::inject::KafkaContainer;
 use crate::kafka;
 use crate::kafka::{KafkaVersion, MetaProperties};
 use crate::kubernetes::{PodMetadata, list, object_name, text};
+use crate::manifest::KafkaContainer;
 use crate::reload::{AttachedNode, NodeProperties};
 
 /// It has no `Debug`, because the objects may contain passwords.

@@ -6,12 +6,13 @@ use serde_json::{Map, Value, json};
 
 use crate::cluster;
 use crate::cluster::Cluster;
-use crate::inject::{InjectionConfig, InjectionRefusal, KafkaContainer, Reinjection, plan_template};
+use crate::inject::{InjectionConfig, Reinjection, plan_template};
 use crate::kubernetes::{
     CLUSTER_ANNOTATION, INJECT_ANNOTATION, INJECTED_ANNOTATION, KAFKA_VERSION_ANNOTATION, LOGIN_MECHANISM_ANNOTATION,
     LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, SECRETS_ANNOTATION, SERVER_PROPERTIES_ANNOTATION, annotation, list,
     object_name, text,
 };
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, secret_key};
 use crate::operations::adoption::running::{JMX_PORT_OPTION, RMI_PORT_OPTION, RunningStatefulSet};
 use crate::operations::adoption::settings::AdoptedSettings;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::base::reporting::ShellQuoted;
 use crate::base::{Reason, ReportedError};
 use crate::cluster::Cluster;
-use crate::diagnosis::ShellQuoted;
 use crate::kubernetes::{ApiResource, ApiResult, policy_key};
 use crate::program::{CommandError, Exit};
 use crate::session::{ClusterSession, StepError};

@@ -84,10 +84,13 @@ async fn follow_up(
         .await;
     let applications = access::check_applications(session, settings, report).await;
     access::check_clients(session, &snapshots, &applications, orders_port, report).await;
-    access::check_restore(session, report).await;
+    let published = session::published_data(session).await;
+    if let Ok(published) = &published {
+        access::check_restore(&session.cluster, published, report);
+    }
 
     // These findings are added last, because they explain no fault of a node that runs.
-    dependencies::check_ca(session, settings, report).await;
+    dependencies::check_ca(&session.cluster, published, settings, report);
     report.append(&observed.of_dependencies);
     next_stop::check_next_stop(session, report).await;
     stateful_sets::check_leftovers(session, report).await;
@@ -105,7 +108,7 @@ async fn check_without_nodes(session: &ClusterSession) -> DoctorReport {
     }
     let settings = dependencies::check_settings(session, &[], &mut report).await;
     dependencies::check_services(session, &settings, &mut report).await;
-    dependencies::check_ca(session, &settings, &mut report).await;
+    dependencies::check_ca(&session.cluster, session::published_data(session).await, &settings, &mut report);
     report
 }
 

@@ -13,8 +13,9 @@ use crate::doctor;
 use crate::health::Snapshot;
 use crate::kubernetes::SETTINGS_KEY;
 use crate::plugin::check;
-use crate::session::{ClusterSession, published_data};
-use crate::state::PublishedCaStatus;
+use crate::program::CommandError;
+use crate::session::ClusterSession;
+use crate::state::{ConfigMapData, PublishedCaStatus};
 use crate::workloads::{ClusterPod, StatefulSet};
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
@@ -68,12 +69,17 @@ pub(super) async fn check_services(session: &ClusterSession, settings: &ClusterS
 }
 
 /// Adds what the signer has published about the cluster's CA to the findings about the nodes.
-pub(super) async fn check_ca(session: &ClusterSession, settings: &ClusterSettings, report: &mut DoctorReport) {
+pub(super) fn check_ca(
+    cluster: &str,
+    published: Result<ConfigMapData, CommandError>,
+    settings: &ClusterSettings,
+    report: &mut DoctorReport,
+) {
     if !settings.values().any(needs_signer) {
         return;
     }
-    let status = match published_data(session).await {
-        Ok(data) => PublishedCaStatus::read(&data, &session.cluster),
+    let status = match published {
+        Ok(data) => PublishedCaStatus::read(&data, cluster),
         Err(error) => return report.add_unchecked(format_args!("the signer's CA: {}", error.message())),
     };
     let ca = CheckedObject::new(DoctorArea::Certificates, "CA");

@@ -1,6 +1,7 @@
 //! The CAs of the signer as they are stored and published. The signer writes them, and commands read them.
 
 pub(super) mod owner;
+pub(super) mod former;
 pub(super) mod object;
 pub(super) mod stages;
 pub(super) mod secret;

@@ -19,8 +19,9 @@ use crate::base::reporting::rfc3339;
 use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::inject;
-use crate::inject::{InjectionConfig, InjectionPlan, InjectionRefusal, PlanResult, SettingsResult};
+use crate::inject::{InjectionConfig, InjectionPlan, PlanResult};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION, MachineObject};
+use crate::manifest::{InjectionRefusal, SettingsResult};
 use crate::webhook::check_slots::CheckSlots;
 use crate::webhook::disruptions::admitted_stops::{AdmittedStopsLease, LEASE_NAME, has_room_for};
 use crate::webhook::disruptions::decision::{

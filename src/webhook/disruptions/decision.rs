@@ -16,8 +16,8 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::cluster::{CertificateConfig, Cluster};
-use crate::inject::InjectionRefusal;
 use crate::kubernetes::{ACCEPT_ANNOTATION, PodName, lists};
+use crate::manifest::InjectionRefusal;
 use crate::webhook::disruptions::admitted_stops::AdmittedStop;
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::disruptions::verdict::AgentVerdict;
@@ -476,6 +476,19 @@ mod tests {
             (vec![admitted("broker-1"), ("/request/admittedSince", json!(NOW - 30))], UNSAFE),
         ] {
             check(&safe(), &changes, want);
+        }
+    }
+
+    #[test]
+    fn next_pod_waits_for_min_ready_seconds() {
+        for (seconds, ready_at, want) in [(60, NOW - 59, UNSAFE), (60, NOW - 60, ADMITTED), (0, NOW + 5, ADMITTED)] {
+            let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": time(ready_at)});
+            let sibling = json!({"metadata": {"name": "broker-0"}, "status": {"conditions": [ready]}});
+            check(
+                &safe(),
+                &[("/set/spec", json!({"replicas": 3, "minReadySeconds": seconds})), ("/sibling", sibling)],
+                want,
+            );
         }
     }
 }

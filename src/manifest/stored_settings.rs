@@ -7,8 +7,8 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::Cluster;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{REVISION_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
+use crate::manifest::refusal::InjectionRefusal;
 
 /// The settings in a ConfigMap, or why no pod can use them.
 pub type SettingsResult = Result<Arc<Cluster>, InjectionRefusal>;

@@ -9,7 +9,7 @@ use crate::base::Reason;
 use crate::base::reporting::pluralize;
 use crate::cluster::Pool;
 use crate::kubernetes::{ApiResource, ApiResult, STOPPED_REPLICAS_ANNOTATION};
-use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::operations::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::session::{ClusterArgs, FieldOwners};
 use crate::state::StoredSettings;

@@ -14,7 +14,7 @@ use crate::kubernetes::{
     ApiClient, ApiError, ApiResource, ApiResult, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, ResourcePath, annotation,
     object_name,
 };
-use crate::plugin::life::named_cluster::NamedCluster;
+use crate::operations::life::named_cluster::NamedCluster;
 use crate::program::{CommandError, Exit};
 use crate::session::StepError;
 use crate::workloads::StatefulSet;

@@ -9,13 +9,13 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::base::Reason;
-use crate::diagnosis::ShellQuoted;
-use crate::inject;
+use crate::base::reporting::ShellQuoted;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, annotation, object_name};
+use crate::manifest;
 use crate::on_call::{Cell, render_table};
-use crate::plugin::life::claim_owners;
-use crate::plugin::life::leftovers::{CaLocation, Leftovers};
-use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::operations::life::claim_owners;
+use crate::operations::life::leftovers::{CaLocation, Leftovers};
+use crate::operations::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::session::{ClusterArgs, StepError, sets_of_cluster};
 use crate::workloads::StatefulSet;
@@ -155,7 +155,7 @@ async fn describe_installation(cluster: &NamedCluster) -> ApiResult<Option<Strin
     let mut pods = cluster.pods().await?;
     pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
     let mut settings: Vec<Value> = cluster.list(ApiResource::CONFIG_MAPS).await?;
-    settings.retain(|map| inject::parse_settings(map).is_ok_and(|found| found.name == *name));
+    settings.retain(|map| manifest::parse_settings(map).is_ok_and(|found| found.name == *name));
     // Helm does not uninstall the ConfigMap of an interrupted hook.
     settings.retain(|map| annotation(map, REPLACES_ANNOTATION).is_none());
     let mut objects = Vec::from_iter(sets.iter().map(|set| format!("statefulset/{}", set.metadata.name)));

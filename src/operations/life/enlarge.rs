@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use crate::base::{Reason, Severity};
 use crate::cluster::ProcessRoles;
-use crate::inject;
 use crate::kubernetes::{
     ApiError, ApiResource, ApiResult, ResourcePath, claim_capacity, list, object_name, requested_storage,
 };
-use crate::plugin::life::disk_sizes::{ClaimGrowth, DiskSize};
-use crate::plugin::life::named_cluster::{NamedCluster, NamedClusterArgs};
-use crate::plugin::life::recreation::Recreation;
+use crate::manifest;
+use crate::operations::life::disk_sizes::{ClaimGrowth, DiskSize};
+use crate::operations::life::named_cluster::{NamedCluster, NamedClusterArgs};
+use crate::operations::life::recreation::Recreation;
 use crate::program::{CommandError, CommandOutput, Exit};
 use crate::session::{ClusterArgs, ObjectName, StepError};
 use crate::workloads::StatefulSet;
@@ -104,8 +104,9 @@ async fn select_pools(cluster: &NamedCluster, args: &KubectlEnlargeArgs) -> Resu
         let settings = ApiResource::CONFIG_MAPS.named(cluster.api.namespace(), set.config_map().unwrap_or_default())?;
         let settings: Value = cluster.api.get(&settings).await.map_err(|error| cluster.failure(&error))?;
 
-        let roles =
-            inject::parse_settings(&settings).ok().and_then(|settings| Some(settings.pool(&set.metadata.name)?.roles));
+        let roles = manifest::parse_settings(&settings)
+            .ok()
+            .and_then(|settings| Some(settings.pool(&set.metadata.name)?.roles));
         let has_only_controllers = roles == Some(ProcessRoles::Controller);
         pools.push(PoolDisks {
             set,

@@ -5,12 +5,12 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::ImageProfile;
-use crate::inject::pod_patch::PodPatch;
-use crate::inject::refusal::InjectionRefusal;
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, CONTAINER_ANNOTATION, IMAGE_PROFILE_ANNOTATION, INJECTED_ANNOTATION, RUN_VOLUME, annotation,
     annotation_lists, has_named, list, text,
 };
+use crate::manifest::pod_patch::PodPatch;
+use crate::manifest::refusal::InjectionRefusal;
 use crate::workloads::{ContainerTraits, KAFKA_CONTAINER, KafkaContainerMatch, find_kafka_container};
 
 /// Kafka's container in a Pod or a pod template (an object with `metadata` and `spec`), as it was found.

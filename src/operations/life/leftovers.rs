@@ -10,14 +10,12 @@ use serde_json::{Value, json};
 
 use crate::cluster::SIGNER_NAME;
 use crate::kubernetes::{
-    ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, ObjectMeta, ResourcePath, TRUST_CONFIG_MAP, is_dns_name,
-    trust_bundle_name,
+    ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, ObjectMeta, ResourcePath, SYSTEM_NAMESPACE,
+    TRUST_CONFIG_MAP, is_dns_name, trust_bundle_name,
 };
-use crate::plugin::check::NAMESPACE as SYSTEM_NAMESPACE;
-use crate::plugin::life::named_cluster::NamedCluster;
-use crate::plugin::life::{claim_owners, recreation};
-use crate::signer::former_ca_selector;
-use crate::state::{CA_NAMESPACE, COMPONENT, COMPONENT_CA, CaOwner, STATE_CONFIG_MAP};
+use crate::operations::life::named_cluster::NamedCluster;
+use crate::operations::life::{claim_owners, recreation};
+use crate::state::{CA_NAMESPACE, COMPONENT, COMPONENT_CA, CaOwner, STATE_CONFIG_MAP, former_ca_selector};
 
 /// In the order of their deletion. The data goes first, so that an interruption leaves no disk without its ids and CA.
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! A document of a file with manifests: its objects, the settings in them, and its text after a change.
+//! A document of a file with manifests: its objects, and the settings in them.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -8,16 +8,14 @@ use serde_json::Value;
 use crate::base::yaml::{KubectlValue, ManifestError, ManifestText};
 use crate::base::{Reason, yaml};
 use crate::cluster;
-use crate::inject::refusal::InjectionRefusal;
-use crate::inject::stored_settings::SettingsResult;
-use crate::inject::yaml::rewrite;
-use crate::inject::yaml::rewrite::ChangedText;
-use crate::inject::{manifest_objects, stored_settings};
 use crate::kubernetes::{POD_ANNOTATIONS, text};
+use crate::manifest::refusal::InjectionRefusal;
+use crate::manifest::stored_settings::SettingsResult;
+use crate::manifest::{objects, stored_settings};
 
 pub(crate) struct ManifestDocument<'a> {
     pub file_name: &'a str,
-    source: ManifestText,
+    pub source: ManifestText,
     objects: Vec<(String, Value)>,
 }
 
@@ -30,7 +28,7 @@ pub(crate) struct ManifestObject<'a> {
 impl<'a> ManifestDocument<'a> {
     pub(crate) fn read_all(file_name: &'a str, file: &str) -> Vec<Self> {
         let document = |source: ManifestText| {
-            let objects = source.content.iter().flat_map(|read| manifest_objects::objects_in(&read.value)).collect();
+            let objects = source.content.iter().flat_map(|read| objects::objects_in(&read.value)).collect();
             Self { file_name, source, objects }
         };
         yaml::read_manifests(file).into_iter().map(document).collect()
@@ -75,29 +73,6 @@ impl<'a> ManifestDocument<'a> {
             }
             InjectionRefusal::new(Reason::SettingsInvalid, error.without_snippets())
         })
-    }
-
-    /// The text with the value `wanted`. `pointers` has the order of new keys.
-    pub(crate) fn text_with(
-        &self,
-        wanted: &Value,
-        pointers: Vec<String>,
-        warnings: &mut Vec<String>,
-    ) -> Result<String, InjectionRefusal> {
-        let ManifestText { text, format, .. } = &self.source;
-        if wanted == self.value() {
-            return Ok(text.clone());
-        }
-        let whole = ManifestObject { root: "", value: wanted };
-        match rewrite::change_text(text, *format, self.value(), wanted, pointers) {
-            Some(ChangedText::Edited(text)) => Ok(text),
-            Some(ChangedText::Rewritten(text)) => {
-                let problem = "its text cannot be edited in place, so it is written anew, without comments and anchors";
-                warnings.push(whole.about(problem));
-                Ok(text)
-            }
-            None => Err(whole.not_editable()),
-        }
     }
 }
 

@@ -1,0 +1,130 @@
+//! Observes the node, and plans all steps of `init`.
+//!
+//! Planning writes at most: a missing local CA, but only if nothing is refused; the missing copy of a CA's certificate;
+//! the key of a pending request to cert-manager; and notes on what other nodes have reported.
+//!
+//! This file does I/O.
+
+use std::path::Path;
+
+use crate::base::disk::DiskStep;
+use crate::base::yaml::YamlNode;
+use crate::base::{Finding, disk};
+use crate::init::certificates::NodeCertificates;
+use crate::init::peers::Peers;
+use crate::init::run_files::FOLDER_MODE;
+use crate::init::{jmx_exporter, outdated_disk, run_files, storage};
+use crate::node;
+use crate::node::{CheckedCertificate, NodeInputs};
+use crate::operations::access;
+use crate::operations::recovery::NodeRecovery;
+use crate::program::CommandError;
+use crate::storage::{DesiredStorage, ObservedStorage, StoragePlan};
+
+pub(super) struct InitPlanner<'a> {
+    pub inputs: &'a NodeInputs,
+    pub settings: &'a YamlNode,
+    pub settings_file: &'a Path,
+    pub engine_jar: Option<&'a Path>,
+    pub jmx_exporter: Option<&'a Path>,
+    pub recovery: &'a NodeRecovery,
+}
+
+pub(super) struct InitPlan {
+    /// All steps, in their order. The other fields describe them.
+    pub steps: Vec<DiskStep>,
+    pub storage: StoragePlan,
+    pub certificates: Vec<CheckedCertificate>,
+    pub revocation_notes: Vec<String>,
+}
+
+struct LogDirs {
+    wanted: DesiredStorage,
+    found: ObservedStorage,
+}
+
+impl InitPlanner<'_> {
+    pub(super) fn plan(&self) -> Result<InitPlan, CommandError> {
+        let log_dirs = self.observe_log_dirs()?;
+        let mut certificates = NodeCertificates::read_existing(self.inputs);
+
+        if certificates.needs_requests() {
+            both(certificates.take_failures(), self.check_before_requests(&log_dirs))?;
+            certificates.request_remote();
+        }
+
+        // An empty disk may need queries to the other nodes, and so the certificates.
+        let jars_and_storage = both(self.plan_jars(), self.plan_storage(&log_dirs, &certificates));
+        let ((), (jar_steps, mut storage)) = both(certificates.take_failures(), jars_and_storage)?;
+        storage.notes.extend(self.check_outdated_disk(&certificates)?);
+        node::check_first_start(self.inputs, &storage)?;
+
+        certificates.create_local_cas()?;
+        self.list_steps(certificates.checked, jar_steps, storage)
+    }
+
+    fn observe_log_dirs(&self) -> Result<LogDirs, CommandError> {
+        let wanted = self.recovery.adjust(node::required_storage(self.inputs)?);
+        Ok(LogDirs { found: node::observe_storage(&wanted), wanted })
+    }
+
+    /// A request for a certificate cannot be taken back, so it waits for all checks that need none.
+    fn check_before_requests(&self, log_dirs: &LogDirs) -> Result<(), CommandError> {
+        let jars = self.plan_jars();
+        let storage = storage::check_without_peers(self.inputs, &log_dirs.wanted, &log_dirs.found);
+        let revocations = access::check_revocation_lists(self.inputs, self.settings_file);
+        both(jars, both(storage, revocations)).map(drop)
+    }
+
+    /// The steps that copy the SSL engine and the JMX exporter to the run folder.
+    fn plan_jars(&self) -> Result<Vec<DiskStep>, CommandError> {
+        let exporter = jmx_exporter::copy_steps(self.jmx_exporter, &self.inputs.run_folder)?;
+        let mut steps = node::engine_steps(self.inputs, self.engine_jar)?;
+        steps.extend(exporter);
+        Ok(steps)
+    }
+
+    fn plan_storage(&self, log_dirs: &LogDirs, certificates: &NodeCertificates) -> Result<StoragePlan, CommandError> {
+        let tls = certificates.controller_tls(self.inputs)?;
+        storage::plan(self.inputs, &log_dirs.wanted, &log_dirs.found, &tls, &certificates.checked)
+    }
+
+    /// A disk that has gone back in time may start only if the other nodes have its data. Returns that evidence.
+    fn check_outdated_disk(&self, certificates: &NodeCertificates) -> Result<Option<Finding>, CommandError> {
+        let Some(cause) = self.recovery.outdated_cause() else { return Ok(None) };
+        let peers = Peers::new(self.inputs, &certificates.controller_tls(self.inputs)?, &certificates.checked)?;
+        outdated_disk::check(self.inputs, &peers, &cause).map(Some)
+    }
+
+    /// The log directories are formatted last.
+    fn list_steps(
+        &self,
+        certificates: Vec<CheckedCertificate>,
+        jar_steps: Vec<DiskStep>,
+        storage: StoragePlan,
+    ) -> Result<InitPlan, CommandError> {
+        let run_folder = &self.inputs.run_folder;
+        let mut steps = disk::create_dir_steps(run_folder, FOLDER_MODE);
+        steps.extend(disk::create_dir_steps(&run_folder.join("tls"), FOLDER_MODE));
+
+        // A certificate whose leaf is kept has steps too, because its trust anchors may have changed.
+        steps.extend(certificates.iter().flat_map(|checked| checked.steps.iter().cloned()));
+        steps.extend(jar_steps);
+
+        let bundles = certificates.iter().map(|checked| (checked.name.clone(), checked.bundle.clone())).collect();
+        let (revocation_steps, revocation_notes) = access::plan_revocations(self.inputs, self.settings_file, &bundles)?;
+        steps.extend(revocation_steps);
+
+        steps.extend(run_files::file_steps(self.inputs, self.settings));
+        steps.extend(storage.steps.iter().cloned());
+        Ok(InitPlan { steps, storage, certificates, revocation_notes })
+    }
+}
+
+/// If both have failed, the error has the messages of both. A person can then correct everything in one edit.
+fn both<A, B>(first: Result<A, CommandError>, second: Result<B, CommandError>) -> Result<(A, B), CommandError> {
+    match (first, second) {
+        (Err(first), Err(second)) => Err(first.combine(second)),
+        (first, second) => Ok((first?, second?)),
+    }
+}

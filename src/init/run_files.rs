@@ -1,0 +1,65 @@
+//! The steps that write the properties, the accepted settings and the script for Kafka's tools to the run folder.
+//!
+//! This file does I/O.
+
+use crate::base::disk::DiskStep;
+use crate::base::yaml::YamlNode;
+use crate::cluster;
+use crate::cluster::{PropertyLine, SECRETS_FILE};
+use crate::node::{ACCEPTED_SETTINGS_FILE, AcceptedSettings, NodeInputs};
+
+/// The properties contain no secrets. All containers of the pod may read them.
+const PROPERTIES_MODE: u32 = 0o644;
+
+/// Passwords are readable for the owner and for the pod's group, because Kafka may run as another user of the group.
+const SECRETS_MODE: u32 = 0o440;
+
+const SCRIPT_MODE: u32 = 0o755;
+
+pub(super) const FOLDER_MODE: u32 = 0o755;
+
+pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode) -> Vec<DiskStep> {
+    let mut steps = vec![accepted_settings_step(inputs, settings)];
+    steps.extend(property_file_steps(inputs));
+    steps.extend(tool_steps(inputs));
+    for (name, content) in cluster::CONSOLE_LOG_FILES {
+        steps.push(DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE));
+    }
+    steps
+}
+
+fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
+    let server_properties = render_properties(inputs, &inputs.server_properties.lines);
+    let mut accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
+    accepted.identity.clone_from(&inputs.cluster.identity);
+    DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
+}
+
+fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
+    let mut steps = Vec::new();
+    for (name, lines) in inputs.properties_files() {
+        let path = inputs.run_folder.join(name);
+        let is_secret = name == SECRETS_FILE;
+        // A file without passwords is emptied. It is not deleted, because kraftlet deletes nothing.
+        if !lines.is_empty() || (is_secret && path.exists()) {
+            let mode = if is_secret { SECRETS_MODE } else { PROPERTIES_MODE };
+            steps.push(DiskStep::replace(path, render_properties(inputs, &lines), mode));
+        }
+    }
+    steps
+}
+
+fn tool_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
+    let NodeInputs { cluster, node, run_folder, server_properties, client_properties, .. } = inputs;
+    let script = cluster::tool_script(cluster.kafka_version);
+    let mut steps = vec![DiskStep::replace(run_folder.join(cluster::TOOL_SCRIPT_FILE), script, SCRIPT_MODE)];
+    for (name, lines) in cluster::tool_properties(cluster, node, &server_properties.lines, &client_properties.lines) {
+        steps.push(DiskStep::replace(run_folder.join(name), render_properties(inputs, &lines), PROPERTIES_MODE));
+    }
+    steps
+}
+
+fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {
+    let by = format!("{}, written by kraftlet init; the next start overwrites changes", inputs.node.pod);
+    cluster::render_properties(&by, lines)
+}
