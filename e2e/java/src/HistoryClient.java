@@ -54,7 +54,7 @@ import org.apache.kafka.common.serialization.LongSerializer;
  *
  * <pre>
  * observe            the quorum, the partitions, the records that were acknowledged since the last request, and the
- *                    brokers that serve the certificates of `try`
+ *                    brokers that serve a new connection, also with the certificates of `try`
  * try NAME KEYSTORE  from now on, `observe` tries this key and certificate (PEM in base64) at every broker
  * read               all numbers in the topic, or null if it cannot be read to its end
  * </pre>
@@ -176,21 +176,31 @@ public final class HistoryClient {
                 return Map.of("certificate", certificate.getKey(), "broker", id);
             }))));
         }
+        List<Future<Object>> newConnections = new ArrayList<>();
+        brokers.forEach((id, address) -> newConnections.add(threads.submit(() -> nullOnFailure(() -> {
+            requestApiVersions(properties, address);
+            return id;
+        }))));
         Future<Object> quorum = threads.submit(() -> nullOnFailure(this::describeQuorum));
         Map<String, Object> observation = new HashMap<>();
         observation.put("partitions", Objects.requireNonNullElse(nullOnFailure(this::describePartitions), List.of()));
         observation.put("quorum", quorum.get());
-        List<Object> served = new ArrayList<>();
-        for (Future<Object> attempt : attempts) {
-            if (attempt.get() != null) {
-                served.add(attempt.get());
-            }
-        }
-        observation.put("served", served);
+        observation.put("served", successes(attempts));
+        observation.put("serving_new_clients", successes(newConnections));
         List<Long> numbers = new ArrayList<>();
         acknowledged.drainTo(numbers);
         observation.put("acknowledged", numbers);
         return observation;
+    }
+
+    private static List<Object> successes(List<Future<Object>> attempts) throws ExecutionException, InterruptedException {
+        List<Object> results = new ArrayList<>();
+        for (Future<Object> attempt : attempts) {
+            if (attempt.get() != null) {
+                results.add(attempt.get());
+            }
+        }
+        return results;
     }
 
     private Object describeQuorum() throws ExecutionException, InterruptedException {

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use crate::faults::history::{AgentUsage, Entry, Event, History, Observation};
+use crate::faults::history::{AgentUsage, Entry, Event, History};
+use crate::faults::progress_rules::{blocked_stops, defect, missing_endpoints};
 use crate::faults::steps::Topology;
 use crate::faults::stop_rule::unsafe_stops;
 use crate::faults::write_rules::{overlooked_outages, stops_that_end_writes};
@@ -21,6 +22,8 @@ pub enum Rule {
     NoRecordLost,
     StopsAreSafe,
     StopsKeepWrites,
+    SomeBrokerMayStop,
+    ServiceHasEndpoint,
     DoctorSeesOutages,
     RevokedIsRefused,
     ClusterHeals,
@@ -50,6 +53,8 @@ pub fn check(history: &History) -> Vec<Violation> {
     add(Rule::NoRecordLost, lost_records(history));
     add(Rule::StopsAreSafe, unsafe_stops(history));
     add(Rule::StopsKeepWrites, stops_that_end_writes(history));
+    add(Rule::SomeBrokerMayStop, blocked_stops(history));
+    add(Rule::ServiceHasEndpoint, missing_endpoints(history));
     add(Rule::DoctorSeesOutages, overlooked_outages(history));
     add(Rule::RevokedIsRefused, revoked_but_served(history));
     add(Rule::ClusterHeals, failures_to_heal(history));
@@ -78,26 +83,6 @@ pub fn obstacle_to_healing(topology: &Topology, entries: &[Entry], unfinished_wo
         }
     }
     of_kafka.or(of_pods)
-}
-
-/// The first way in which this is not the observation of a healthy cluster.
-pub fn defect(topology: &Topology, observation: &Observation) -> Option<String> {
-    let Some(quorum) = &observation.quorum else { return Some("no leader of the quorum responds".to_owned()) };
-    let controllers: BTreeSet<i32> =
-        topology.nodes.iter().filter(|node| node.is_controller).map(|node| node.id).collect();
-    let voters = quorum.replica_set().members;
-    if voters != controllers {
-        return Some(format!("the voters are {voters:?}"));
-    }
-    if let Some(set) = observation.replica_sets().iter().find(|set| set.in_sync != set.members) {
-        return Some(format!("{} has only {:?} in sync", set.name, set.in_sync));
-    }
-    let partitions = observation.partitions.len() as u64;
-    if partitions == 0 {
-        return Some("no broker describes the topic".to_owned());
-    }
-    let writable: BTreeSet<u64> = observation.acknowledged.iter().map(|record| record % partitions).collect();
-    (writable.len() as u64 != partitions).then(|| "not all partitions acknowledge records".to_owned())
 }
 
 fn lost_records(history: &History) -> Vec<(&Entry, String)> {
@@ -194,6 +179,7 @@ mod tests {
     use crate::faults::history::Event::{
         HealingBegan, NotReady, Observed, Read, Revoked, Struck, WorkBegan, WorkEnded,
     };
+    use crate::faults::history::Observation;
     use crate::faults::history::ServedCertificate;
     use crate::faults::steps::Work;
     use crate::faults::testing::{history, kill, observation, pod};

@@ -64,6 +64,8 @@ pub struct Observation {
     /// The records since the last observation. A record's partition is its number modulo the number of partitions.
     pub acknowledged: Vec<u64>,
     pub served: Vec<ServedCertificate>,
+    /// The brokers that have responded on a new connection.
+    pub serving_new_clients: BTreeSet<i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ mod testing;
 pub mod outages;
 pub mod stop_rule;
 pub mod write_rules;
+pub mod progress_rules;
 pub mod checker;
 pub mod score;
 pub mod timeline;

@@ -1,7 +1,8 @@
 //! The steps that a seed stands for.
 //!
 //! A schedule is an endless series of episodes. In each, one or two faults strike, mostly during some work, and the
-//! cluster must heal afterwards. The steps depend only on the seed, the topology and what the system supports, so a
+//! cluster must heal afterwards. In some, one fault slows all nodes or all brokers alike.
+//! The steps depend only on the seed, the topology and what the system supports, so a
 //! shorter run is the beginning of a longer one.
 
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::faults::impairment::Impairment;
+use crate::faults::progress_rules::PATIENCE;
 use crate::faults::steps::{Container, Direction, Fault, Step, Topology, Work};
 
 /// What a system can execute. The schedule draws again until it has such a step.
@@ -38,6 +40,13 @@ impl<'a> Schedule<'a> {
     }
 
     pub fn next_episode(&mut self) -> Vec<Step> {
+        if self.has_impairments
+            && self.random.u8(..3) == 0
+            && let Some(steps) = self.shared_fault()
+        {
+            return steps;
+        }
+
         let mut steps = Vec::new();
         if self.random.u8(..3) > 0 {
             steps.push(Step::Begin(self.work()));
@@ -65,6 +74,32 @@ impl<'a> Schedule<'a> {
         }
         steps.push(Step::Heal);
         steps
+    }
+
+    /// It lasts long enough for the rules of progress. The agents may restart, and so lose their connections.
+    fn shared_fault(&mut self) -> Option<Vec<Step>> {
+        let by = match self.random.u8(..3) {
+            0 => Impairment::SlowFsync { millis: 100 * self.random.u64(10..=15) },
+            1 => Impairment::SlowDns { millis: 1000 * self.random.u64(2..=5) },
+            _ => Impairment::FullHeap { gc_percent: self.random.u64(20..=30) },
+        };
+        let mut nodes = self.topology.nodes.clone();
+        if self.random.bool() && nodes.iter().any(|node| !node.is_controller) {
+            nodes.retain(|node| !node.is_controller);
+        }
+
+        let faults = Vec::from_iter(nodes.iter().map(|node| Fault::Impaired { pod: node.pod.clone(), by }));
+        if !faults.iter().all(|fault| self.repertoire.supports_fault(fault)) {
+            return None;
+        }
+
+        let mut steps = Vec::from_iter(faults.into_iter().map(Step::Strike));
+        if self.random.bool() {
+            let kills = nodes.into_iter().map(|node| Fault::Kill { pod: node.pod, container: Container::Agent });
+            steps.extend(kills.flat_map(|kill| [Step::Strike(kill.clone()), Step::Mend(kill)]));
+        }
+        steps.extend([Step::Pause(PATIENCE + DIAGNOSIS_AFTER), Step::Heal]);
+        Some(steps)
     }
 
     fn work(&mut self) -> Work {
@@ -193,7 +228,7 @@ mod tests {
             Step::Strike(Fault::Impaired { by, .. }) => Some(discriminant(&by)),
             _ => None,
         });
-        assert_eq!(kinds.collect::<HashSet<_>>().len(), 9);
+        assert_eq!(kinds.collect::<HashSet<_>>().len(), 10);
     }
 
     #[test]

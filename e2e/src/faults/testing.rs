@@ -24,7 +24,13 @@ pub(super) fn observation(nodes: i32, lagging: &[i32]) -> Observation {
     let quorum = QuorumDescription { leader: 0, high_watermark: 100, voters: (0..nodes).map(voter).collect() };
     let in_sync = (0..3).filter(|id| !lagging.contains(id)).collect();
     let partition = ReplicaSet { name: "history-0".to_owned(), members: (0..3).collect(), in_sync, minimum: 2 };
-    Observation { quorum: Some(quorum), partitions: vec![partition], acknowledged: vec![0], served: Vec::new() }
+    Observation {
+        quorum: Some(quorum),
+        partitions: vec![partition],
+        acknowledged: vec![0],
+        served: Vec::new(),
+        serving_new_clients: (0..3).collect(),
+    }
 }
 
 /// Each event has its time in seconds.

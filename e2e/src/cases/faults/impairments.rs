@@ -1,5 +1,6 @@
 //! Scripted histories with nodes that are slow or half connected.
 
+use std::collections::BTreeSet;
 use std::hint::spin_loop;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -13,6 +14,7 @@ use crate::faults::driver::{Driver, EndOnDrop};
 use crate::faults::history::Event;
 use crate::faults::impairment::Impairment;
 use crate::faults::processes::system::ProcessSystem;
+use crate::faults::progress_rules::PATIENCE;
 use crate::faults::score::score;
 use crate::faults::steps::Step::{self, Begin, Diagnose, Heal, Mend, Pause, Strike};
 use crate::faults::steps::{Container, Fault, Work};
@@ -43,7 +45,7 @@ pub(super) fn slow_brokers(
     let brokers = ["demo-broker-0", "demo-broker-1", "demo-broker-2"];
     wait_until_stoppable(system, brokers[0])?;
     driver.execute(brokers.map(|pod| impair(pod, Impairment::SlowFsync { millis: 1200 })))?;
-    driver.execute([Pause(2 * EXPOSURE)])?;
+    driver.execute([Pause(PATIENCE + EXPOSURE)])?;
 
     expect_soon(context, "some broker may stop", || brokers.iter().any(|pod| system.permits_stop(pod)))?;
     let output = system.doctor()?.output();
@@ -57,7 +59,7 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
     driver.execute(pods.map(|pod| impair(pod, Impairment::SlowDns { millis: 5000 })))?;
     driver.execute(kills.clone().map(Strike))?;
     driver.execute(kills.map(Mend))?;
-    driver.execute([Pause(EXPOSURE)])?;
+    driver.execute([Pause(PATIENCE + EXPOSURE)])?;
 
     expect_soon(context, "all pods are ready", || pods.iter().all(|pod| system.kubelet.passes(pod, "/readyz")))?;
     expect_soon(context, "some node may stop", || pods.iter().any(|pod| system.permits_stop(pod)))
@@ -66,9 +68,18 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
 /// Heartbeats and small requests pass.
 pub(super) fn wrong_mtu(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     wait_until_stoppable(system, &driver.leader()?)?;
-    driver.execute([impair(&follower(driver)?, Impairment::SmallMtu { bytes: 1400 }), Pause(EXPOSURE)])?;
+    let sick = follower(driver)?;
+    driver.execute([impair(&sick, Impairment::SmallMtu { bytes: 1400 }), Pause(EXPOSURE)])?;
     verify_diagnosis(context, driver)?;
-    driver.execute([Pause(EXPOSURE)])
+    expect_soon(context, "doctor prints how to stop that node", || {
+        system.doctor().is_ok_and(|doctor| doctor.stdout.contains(&format!("kubectl delete pod {sick} ")))
+    })?;
+
+    driver.execute([Pause(EXPOSURE), Strike(kill(&sick))])?;
+    let has_writes = driver.wait_for("all partitions take writes", |observed| {
+        (BTreeSet::from_iter(observed.acknowledged.iter().map(|record| record % 6)).len() == 6).then_some(())
+    });
+    context.verify_that("without that node, all partitions take writes", has_writes)
 }
 
 /// The node responds between its pauses, and a drain asks until it gets a yes.
