@@ -110,6 +110,8 @@ pub enum WorkloadEventKind {
     Leader,
     /// The producer of a partition has found its first leader, or another one.
     PartitionLeader,
+    /// A record has waited for at least 50 ms. The detail is that time in milliseconds.
+    Slow,
     /// The quorum could not be described.
     Leaderless,
     /// A new connection did not reach its broker.
@@ -197,6 +199,7 @@ impl FromStr for WorkloadEventKind {
             "leaf" => Self::Leaf,
             "leader" => Self::Leader,
             "partition-leader" => Self::PartitionLeader,
+            "slow" => Self::Slow,
             "leaderless" => Self::Leaderless,
             "interrupted" => Self::Interrupted,
             "refused" => Self::Refused,

@@ -3,11 +3,10 @@
 
 use std::sync::{Arc, LazyLock};
 
+use kraftlet::manifest::{InjectionRefusal};
 use kraftlet::cluster::Cluster;
-use kraftlet::inject::{
-    AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRefusal, InjectionRequest, ManifestInputs,
-};
-use kraftlet::{cluster, inject};
+use kraftlet::inject::{AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRequest, ManifestInputs};
+use kraftlet::{cluster, inject, manifest};
 use libfuzzer_sys::fuzz_target;
 
 const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
@@ -28,7 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
     let _ = inject::render_review(&request.uid, &result);
     let Ok(plan) = result else { return };
     let mut patched = request;
-    inject::apply_patch(&mut patched.object, "", &plan.operations).expect("a planned patch applies to its pod");
+    manifest::apply_patch(&mut patched.object, "", &plan.operations).expect("a planned patch applies to its pod");
     if let Ok(second) = plan_injection(&patched) {
         assert!(second.operations.is_empty(), "patched twice: {:?}", second.operations);
     }
@@ -36,7 +35,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn plan_injection(request: &AdmissionRequest) -> Result<InjectionPlan, InjectionRefusal> {
     let config = InjectionConfig { image: "kraftlet".to_owned(), signer_ca: Some("PEM".to_owned()) };
-    if let Ok(before) = inject::parse_settings(&request.old_object) {
+    if let Ok(before) = manifest::parse_settings(&request.old_object) {
         inject::ChangeReview::new(&before, &request.old_object, &request.object, &request.namespace)?.decide(None)?;
     }
     match inject::requested_injection(request)? {

@@ -69,6 +69,7 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
 public final class LoadClient {
     private static final int PARTITIONS = 3;
     private static final int TIMEOUT_MS = 5_000;
+    private static final int SLOW_MS = 50;
     /**
      * For records in flight after the producers have stopped. It only ends a hang: within the 120 s of delivery.timeout.ms,
      * a producer reports each record as acknowledged or failed.
@@ -258,15 +259,23 @@ public final class LoadClient {
         return new KafkaProducer<>(own, new IntegerSerializer(), new IntegerSerializer());
     }
 
+    private void reportWait(int partition, int number, long waitMs) {
+        if (waitMs >= SLOW_MS) {
+            event("slow\trecord " + partition + "/" + number + "\t" + waitMs);
+        }
+    }
+
     private void produce(int partition) throws InterruptedException {
         Sequence sequence = sequences.get(partition);
         int leaderId = -1;
         while (!stopping.await(pauseNs, TimeUnit.NANOSECONDS)) {
             int number = sequence.next();
+            long sentAt = System.nanoTime();
             producers.get(partition).send(new ProducerRecord<>(topic, partition, partition, number), (at, problem) -> {
                 if (problem == null) {
                     sequence.acknowledge(number);
                     acknowledgedGap.mark();
+                    reportWait(partition, number, TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - sentAt));
                 } else {
                     failed.incrementAndGet();
                     event("failed\trecord " + partition + "/" + number + "\t" + problem);

@@ -142,14 +142,14 @@ fn sidecar_stopped(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
 
 fn property_changed(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     let before = fs::read_to_string(cluster.settings_file())?;
-    cluster.edit_settings(|text| format!("{text}properties: {{all: {{num.io.threads: \"3\"}}}}\n"))?;
+    cluster.edit_settings(|text| format!("{text}properties: {{all: {{num.partitions: \"3\"}}}}\n"))?;
     let mut files = Vec::new();
     for pod in cluster.pods() {
         files.push(format!("{pod}: {}", cluster.node(&pod)?.properties_file().display()));
     }
     let first = format!("warning  {}  RestartPending", files.join(", "));
     let found = expect_findings(context, cluster, 0, &first, &[])?;
-    let named = found.stdout.contains("num.io.threads is unset; want 3");
+    let named = found.stdout.contains("num.partitions is unset; want 3");
     context.verify_observed("the finding names the changed property", named, found.output())?;
     Ok(fs::write(cluster.settings_file(), before)?)
 }

@@ -89,6 +89,13 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
     set_dynamic(broker, 9091, "listener.name.client.ssl.keystore.location", &copy.display().to_string())?;
     set_dynamic(controller, 9093, "num.io.threads", "5")?;
     cluster.edit_settings(|text| text.replace("  broker:\n", "  broker:\n    min.insync.replicas: \"2\"\n"))?;
+    expect_min_isr(context, &cluster, "2")?;
+    run_tools(
+        context,
+        &cluster,
+        "kafka configs --alter --entity-type brokers --entity-default --add-config min.insync.replicas=1",
+    )?;
+
     let reported = [(broker, "MinIsrOverridden"), (broker, "StoreOverridden"), (controller, "PropertyOverridden")];
     let messages = reported.iter().map(|(node, reason)| expect_condition(context, node, reason));
     let messages: Vec<String> = messages.collect::<Result<_>>()?;
@@ -173,7 +180,7 @@ fn finalize(context: &CaseContext<'_>) -> Result<()> {
 }
 
 /// Runs the end of a message in a shell.
-fn run_printed_command(context: &CaseContext<'_>, cluster: &TestCluster, message: &str) -> Result<()> {
+pub(crate) fn run_printed_command(context: &CaseContext<'_>, cluster: &TestCluster, message: &str) -> Result<()> {
     let (_, printed) = message.split_once("container: ").with_context(|| format!("no command in {message:?}"))?;
     context.verify_that(&format!("{printed} succeeds"), run_tools(context, cluster, printed)).map(drop)
 }
@@ -196,6 +203,6 @@ fn expect_min_isr(context: &CaseContext<'_>, cluster: &TestCluster, want: &str) 
     })
 }
 
-fn node_id(node: &TestNode) -> Result<NodeId> {
+pub(crate) fn node_id(node: &TestNode) -> Result<NodeId> {
     Ok(i32::try_from(node.id()?)?.try_into()?)
 }

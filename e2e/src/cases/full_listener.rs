@@ -50,7 +50,7 @@ fn fill(node: &TestNode) -> Result<Vec<TcpStream>> {
     (0..2 * MAX_CONNECTIONS).map(|_| Ok(TcpStream::connect(address)?)).collect()
 }
 
-fn expect_verdict(context: &CaseContext<'_>, node: &TestNode, status: u16, cause: &str) -> Result<()> {
+pub(crate) fn expect_verdict(context: &CaseContext<'_>, node: &TestNode, status: u16, cause: &str) -> Result<()> {
     context.eventually(&format!("the stop check of {} gives {status}", node.pod), || {
         let response = node.agent()?.get("/v1/safe-to-stop")?;
         wait::holds(response.status == status && response.body.contains(cause), || response.body)

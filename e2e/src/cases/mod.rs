@@ -33,6 +33,9 @@ pub(crate) mod effective_config;
 pub(crate) mod sibling_ca;
 pub(crate) mod replication;
 pub(crate) mod full_listener;
+pub(crate) mod forgotten_throttle;
+pub(crate) mod live_properties;
+pub(crate) mod companions;
 pub(crate) mod reload;
 pub(crate) mod renewal_faults;
 pub(crate) mod engine;
@@ -110,6 +113,9 @@ pub(crate) fn all() -> Vec<TestCase> {
         logins::cases(),
         kafka_tools::cases(),
         rights::cases(),
+        companions::cases(),
+        live_properties::cases(),
+        forgotten_throttle::cases(),
         property_oracle::cases(),
         certificates::cases(),
         changed_ca::cases(),

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use kraftlet::kafka::AclPermission;
 use serde_json::Value;
 
+use crate::api_stand_in::ApiStandIn;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::SmallLayout::Combined;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
@@ -33,6 +34,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/3.9.2", 2, |context| one_node(context, "3.9.2")),
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/older-settings", 4, older_settings),
         TestCase::standalone(CaseTag::Kafka, "kafka/rights/thousand", 2, thousand),
+        TestCase::standalone(CaseTag::Kafka, "kafka/rights/largest", 4, largest),
     ]
 }
 
@@ -56,7 +58,53 @@ fn one_node(context: &CaseContext<'_>, release: &str) -> Result<()> {
     cluster.start_pod(POD)?;
     expect_acls(context, &cluster, "User:shop", 0)?;
     expect_acls(context, &cluster, "kraftlet:", 0)?;
-    context.verify("the ACLs that were made by hand stay", acls_of(&cluster, "User:oracle")? == by_hand)
+    context.verify("the ACLs of another principal stay", acls_of(&cluster, "User:oracle")? == by_hand)?;
+
+    take_over_and_give_back(context, &cluster)?;
+    context.verify("the ACLs that were given back stay", acls_of(&cluster, "User:oracle")? == by_hand)
+}
+
+fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    run_tools(context, cluster, "kafka acls --add --deny-principal 'User:*' --operation Write --topic orders")?;
+    allow(cluster, "{principal: 'User:oracle', produce: [orders]}")?;
+    expect_status(context, cluster, "pending: an ACL with DENY defeats a right of clients.allow[0]")?;
+
+    run_tools(
+        context,
+        cluster,
+        "kafka acls --remove --force --deny-principal 'User:*' --operation Write --topic orders",
+    )?;
+    allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop]}")?;
+    expect_status(context, cluster, "clients.allow[0]: ACLs that were made by hand are taken over")?;
+    expect_status(context, cluster, "granted, but clients.allow[0] has a principal that no listener gives")?;
+
+    allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop], keepAcls: true}")?;
+    expect_acls(context, cluster, "kraftlet:", 0)?;
+    measure(context, cluster, "", "the entry is removed")
+}
+
+fn expect_status(context: &CaseContext<'_>, cluster: &TestCluster, want: &str) -> Result<()> {
+    let api = ApiStandIn::start(cluster)?;
+    context.eventually(want, || {
+        let output = api.plugin("status")?.output();
+        wait::holds(output.contains(want), || output)
+    })
+}
+
+/// The settings have nearly their most values and bytes, and each right has the most ACLs.
+fn largest(context: &CaseContext<'_>) -> Result<()> {
+    let mut cluster = start(context, "4.4.0", 1)?;
+    let entries = (0..20).map(|entry| {
+        let topics = Vec::from_iter((0..1000).map(|topic| format!("topic-{entry:020}-{topic:020}"))).join(",");
+        format!("{{principal: 'User:CN=app-{entry}', manage: [{topics}]}}")
+    });
+    let entries = Vec::from_iter(entries).join(", ");
+    measure(context, &cluster, &entries, "20,000 rights are granted")?;
+
+    // A restarted agent also has the settings of the pod's start.
+    cluster.stop_pod(POD)?;
+    cluster.start_pod(POD)?;
+    measure(context, &cluster, &entries.replacen("topic-", "other-", 1), "one of them is changed")
 }
 
 /// The agent of the leader gets a mount from before the last commit, as after a change of the leader.
@@ -110,9 +158,15 @@ fn measure(context: &CaseContext<'_>, cluster: &TestCluster, entries: &str, resu
     })?;
     let seen_at = Instant::now();
     expect_in_force(context, cluster)?;
-    let memory_kb = resident_kb(cluster.node(POD)?.sidecar.pid()?, "RssAnon")?;
-    context.report(&format!("{result} after {:.1?}; the sidecar's own memory is {memory_kb} kB\n", seen_at.elapsed()));
-    Ok(())
+
+    // The peak includes the pages of the binary, which the kernel can drop.
+    let pid = cluster.node(POD)?.sidecar.pid()?;
+    let peak_mib = (resident_kb(pid, "VmHWM")? - resident_kb(pid, "RssFile")?) / 1024.0;
+    context.report(&format!(
+        "{result} after {:.1?}; the sidecar's own memory has reached {peak_mib:.0} MiB\n",
+        seen_at.elapsed()
+    ));
+    context.verify_observed("the sidecar has used at most 75 % of its 64 MiB", peak_mib <= 48.0, peak_mib)
 }
 
 fn start(context: &CaseContext<'_>, release: &str, nodes: u32) -> Result<TestCluster> {
@@ -134,7 +188,7 @@ fn rights(cluster: &TestCluster, pod: &str) -> Result<Value> {
     Ok(cluster.node(pod)?.agent()?.status()?["rights"].take())
 }
 
-fn expect_in_force(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+pub(crate) fn expect_in_force(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     context.eventually("the rights are in force", || {
         let status = cluster.node(POD)?.agent()?.status()?;
         wait::holds(status["rights"]["inForce"] == true, || status["conditions"].to_string())

@@ -35,6 +35,7 @@ const GATE: &[&str] = &[
     "kafka/revocation/one-client",
     "kafka/recover-quorum/once",
     "kafka/empty-disk/static",
+    "kafka/live-properties/4.4.0-dedicated",
 ];
 
 /// Each of these compiles kraftlet once more: for another processor, in another place, or at another commit.
@@ -51,7 +52,8 @@ const PACKAGING: &[&str] = &[
     "kubernetes/upgrade-from-release/",
 ];
 
-const BENCHMARKS: &[&str] = &["bench/", "build/benchmarks", "kubernetes/attacked", "kubernetes/fleet"];
+const BENCHMARKS: &[&str] =
+    &["bench/", "build/benchmarks", "kubernetes/attacked", "kubernetes/fleet", "kubernetes/hundred-brokers"];
 
 /// `source/tests` has the same simulations with fewer seeds.
 const FULL_SIZE: &[&str] = &["source/simulations"];

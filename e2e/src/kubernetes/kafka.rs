@@ -351,8 +351,9 @@ impl<'a> KafkaPods<'a> {
 
     pub fn expect_no_permissions(&self) -> Result<()> {
         let account = self.field("pod", &self.pods[0], "{.spec.serviceAccountName}")?;
-        let rights = self.permissions_of(&account)?;
-        let claim = "the pods have no permissions at the API server";
+        let mut rights = self.permissions_of(&account)?;
+        rights.retain(|right| right != "configmaps [] [events] [list watch]");
+        let claim = "at the API server, the pods may at most watch their own settings";
         self.context.verify_observed(claim, rights.is_empty(), rights.join("; "))
     }
 

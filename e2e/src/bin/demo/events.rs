@@ -100,6 +100,7 @@ impl PrintedState {
                 let is_first = self.partitions.insert(event.detail.clone());
                 (!is_first).then(|| format!("{pod} is the new leader of {}", event.detail))
             }
+            WorkloadEventKind::Slow => None,
             WorkloadEventKind::Leaderless => {
                 let is_news = !std::mem::replace(&mut self.is_leaderless, true);
                 is_news.then(|| "no quorum leader responds".to_owned())

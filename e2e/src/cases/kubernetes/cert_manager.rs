@@ -47,8 +47,13 @@ pub(super) fn certificate_requests(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let approving = cert_manager.start(kafka, "approving", APPROVING_CONTROLLERS)?;
     kafka.install_chart(&[VALUES])?;
     let rights = kafka.permissions_of("events")?;
-    let want = ["certificaterequests.cert-manager.io [] [] [create get]", "events.events.k8s.io [] [] [create]"];
-    let claim = "the pods can create and read CertificateRequests and create Events, and have no other permissions";
+    let want = [
+        "certificaterequests.cert-manager.io [] [] [create get]",
+        "configmaps [] [events] [list watch]",
+        "events.events.k8s.io [] [] [create]",
+    ];
+    let claim =
+        "the pods can create and read CertificateRequests and create Events, and beside that only watch their settings";
     kafka.context.verify_observed(claim, rights == want, rights.join("; "))?;
     kafka.start_clients(&["ca"])?;
     kafka.expect_automatic_renewals(&kafka.presented_leaves()?)?;

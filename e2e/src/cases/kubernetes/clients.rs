@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cache::hash_of;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
+use crate::harness::case::CaseContext;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::manifests::document;
 use crate::process::{ChildProcess, append_to, output_of, retried};
@@ -42,7 +43,7 @@ const QUIET_PERIOD: &str = "--quiet-period=15s";
 const CONSUME: &str = "-C -t orders -e -m 20";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    let connect_jars = connect_jars(kafka)?;
+    let connect_jars = connect_jars(kafka.context)?;
     kafka.install_chart(&[VALUES])?;
     let reader = PageReader::new(kafka)?;
     kafka.context.eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 right, in force"))?;
@@ -94,9 +95,9 @@ fn in_pod(kafka: &KafkaPods<'_>, pod: &str, command: &[&str]) -> Result<String> 
 }
 
 /// The folder is inside the entry of the cache, which only its owner can read.
-fn connect_jars(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
+pub(crate) fn connect_jars(context: &CaseContext<'_>) -> Result<PathBuf> {
     let key = format!("connect-jars-{}", hash_of(&[read_file(CONNECT_POM)?.as_bytes()]));
-    let entry = kafka.context.testbed.cache.entry(&key, |folder| {
+    let entry = context.testbed.cache.entry(&key, |folder| {
         let mut maven = Command::new("mvn");
         maven.args(["--batch-mode", "-f"]).arg(repository().join(CONNECT_POM));
         maven.args(["-Pkafka-4", "-DincludeScope=runtime"]);

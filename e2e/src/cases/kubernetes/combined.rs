@@ -137,7 +137,7 @@ fn evictions(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// Changes a property by hand, so that no pod restarts. Then interrupts `kubectl kraftlet restart`, and runs it again.
 fn pending_restart(kafka: &KafkaPods<'_>) -> Result<()> {
-    PageReader::new(kafka)?.edit_settings("properties: {all: {log.retention.hours: 30}}\n")?;
+    PageReader::new(kafka)?.edit_settings("properties: {all: {num.partitions: 3}}\n")?;
     expect_restart_pending(kafka, true)?;
     kafka.run_plugin(&["status"])?;
 

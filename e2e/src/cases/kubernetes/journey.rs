@@ -23,9 +23,10 @@ type Step = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
 const JOURNEY: Journey = Journey { name: "kubernetes/journey", setup: USUAL, begin };
 
-const STEPS: [(&str, Step); 9] = [
+const STEPS: [(&str, Step); 10] = [
     ("tutorial", look_at_the_cluster),
     ("application", |_, reader| reader.follow("how-to/applications.md")),
+    ("property", change_property),
     ("rotate-ca", rotate_ca),
     ("refused-eviction", refused_eviction),
     ("one-more-node", one_more_node),
@@ -60,6 +61,23 @@ fn begin(context: &CaseContext<'_>, cluster: &mut KubernetesCluster) -> Result<(
 fn look_at_the_cluster(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     reader.follow("getting-started.md#4. Look at the cluster")?;
     kafka.context.eventually("doctor finds nothing critical", || reader.run("kubectl kraftlet doctor\n", ""))
+}
+
+fn change_property(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    let before = containers(kafka)?;
+    reader.follow("how-to/topics-and-companions.md#Create a topic")?;
+    reader.follow("how-to/restart-nodes.md#Change a property without a restart")?;
+    reader.follow("troubleshooting.md#Raise Kafka's log level")?;
+
+    let configs = kafka.run_tool("events-1", "configs", "--describe --all --topic orders")?;
+    kafka.context.verify_observed(
+        "a topic has the new retention",
+        configs.contains(" retention.ms=259200000"),
+        &configs,
+    )?;
+    let log = kafka.kubectl(&["logs", "events-1", "-c", "kraftlet"])?;
+    kafka.context.verify_observed("the agent watches its settings", !log.contains("two minutes to arrive"), &log)?;
+    kafka.context.verify("the commit has restarted nothing", containers(kafka)? == before)
 }
 
 fn renew_all(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {

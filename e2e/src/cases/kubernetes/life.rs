@@ -195,7 +195,11 @@ fn install_anew(kafka: &mut KafkaPods<'_>, former: &[String; 2]) -> Result<()> {
 /// Reports the time until `step` has ended and no pod is left.
 fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> Result<()>) -> Result<()> {
     let context = kafka.context;
-    context.eventually("the cluster is healthy", || kafka.expect_plugin_succeeds(&["status"]))?;
+    context.eventually("the cluster is healthy", || {
+        kafka.expect_plugin_succeeds(&["status"])?;
+        kafka.expect_plugin_succeeds(&["doctor"])
+    })?;
+
     let log_of = |pod: &str| context.folder.join(format!("{pod} at {name}.log"));
     let mut followers = Vec::new();
     for pod in &kafka.pods {
@@ -208,7 +212,10 @@ fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> R
     context.report(&format!("{name}: no pod after {} s\n", begun.elapsed().as_secs()));
     drop(followers);
     for pod in &kafka.pods {
-        let is_joint = fs::read_to_string(log_of(pod))?.contains(JOINT_STOP_LINE);
+        let log = fs::read_to_string(log_of(pod))?;
+        context
+            .verify(&format!("at {name}, {pod} has not waited until its time was over"), !log.contains("StopForced"))?;
+        let is_joint = log.contains(JOINT_STOP_LINE);
         context.verify(&format!("at {name}, {pod} knows that all nodes stop"), is_joint)?;
         if !pod.contains("controller") {
             let is_clean = disks(kafka).join(pod).join("log").join(CLEAN_SHUTDOWN_FILE).exists();

@@ -8,7 +8,8 @@ mod autoscaling;
 mod ca_changes;
 mod cert_manager;
 mod chart;
-mod clients;
+mod change_benchmark;
+pub(super) mod clients;
 mod combined;
 mod disruptions;
 mod drain;
@@ -93,7 +94,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
             .needs_programs(&[apt::KCAT, apt::PIP]),
         before_installation(USUAL, "guides/cas", COMBINED_PODS, guides::cas::run).needs_programs(&[apt::KCAT]),
         before_installation(USUAL, "guides/gateway", COMBINED_PODS, guides::gateway::run)
-            .needs([GO])
+            .needs([GO, Prerequisite::Conda(guides::gateway::TRAEFIK)])
             .needs_programs(&[apt::KCAT]),
         before_installation(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
@@ -119,6 +120,9 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(REAL_DELAYS, "incident", COMBINED_PODS, incident::run),
         case(REAL_DELAYS, "scale", COMBINED_PODS, scale::run),
         case(REAL_DELAYS, "recover-quorum", COMBINED_PODS, repairs::recover_quorum),
+        benchmark("changes", COMBINED_PODS, change_benchmark::run),
+        case(measured(USUAL), "hundred-brokers", &[], random_commits::hundred_brokers)
+            .needs([Prerequisite::Conda(HELM_4)]),
         benchmark("rotation/combined", COMBINED_PODS, rotation_benchmark::combined),
         benchmark("rotation/dedicated", machines::PODS, rotation_benchmark::dedicated),
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),

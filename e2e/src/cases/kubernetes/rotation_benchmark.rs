@@ -4,7 +4,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
@@ -15,14 +15,16 @@ use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{ChildProcess, append_to};
-use crate::workload::{WorkloadEventKind, parse_events};
+use crate::workload::{WorkloadEvent, WorkloadEventKind, parse_events};
 
 /// Of all runs of one command.
 #[derive(Default)]
-struct CommandCost {
+pub(super) struct CommandCost {
     seconds: Vec<f64>,
     /// Of the quorum and of partitions, as the clients have seen them.
     leader_changes: usize,
+    /// The longest wait of a record for its acknowledgement.
+    slowest_ms: u64,
 }
 
 const ROUNDS: usize = 5;
@@ -72,11 +74,7 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
         ("rotate-ca, own CA", &own_rotation),
         ("restart", &restart),
     ] {
-        let [least, median, most] = [0, 50, 100].map(|percent| percentile(&cost.seconds, percent));
-        let changes = cost.leader_changes;
-        kafka
-            .context
-            .report(&format!("{command}: {median:.2} s ({least:.2} to {most:.2}), {changes} changes of leaders\n"));
+        cost.report(kafka, command);
     }
     kafka.end_load(true)?;
     kafka.context.verify("the clients notice the changes of leaders in a restart", restart.leader_changes > 0)?;
@@ -100,8 +98,8 @@ fn prepare_round(kafka: &KafkaPods<'_>) -> Result<()> {
 
 impl CommandCost {
     /// The log of the case gets each line of the command with its time, which shows where the command waits.
-    fn measure(&mut self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Result<()> {
-        let before = leader_changes(kafka)?;
+    pub(super) fn measure(&mut self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Result<()> {
+        let earlier_events = load_events(kafka)?.len();
         let log = kafka.context.folder.join("plugin.log");
         let mut command = kafka.plugin(arguments);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(append_to(&log)?);
@@ -110,7 +108,8 @@ impl CommandCost {
         for line in BufReader::new(plugin.streams().1.context("the plugin has no output")?).lines() {
             kafka.context.note(format_args!("+{:.2} s {}", started_at.elapsed().as_secs_f64(), line?));
         }
-        self.seconds.push(started_at.elapsed().as_secs_f64());
+        let duration = started_at.elapsed();
+
         let has_succeeded = plugin.wait()?.success();
         kafka.context.verify_observed(
             &format!("{arguments:?} succeeds"),
@@ -118,17 +117,38 @@ impl CommandCost {
             std::fs::read_to_string(log)?,
         )?;
         kafka.expect_healthy()?;
-        self.leader_changes += leader_changes(kafka)? - before;
+        self.record(kafka, duration, earlier_events)
+    }
+
+    /// Adds one run, with the events of the clients after the first `earlier_events`.
+    pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, earlier_events: usize) -> Result<()> {
+        self.seconds.push(duration.as_secs_f64());
+        for event in load_events(kafka)?.iter().skip(earlier_events) {
+            match event.kind {
+                WorkloadEventKind::Leader | WorkloadEventKind::PartitionLeader => self.leader_changes += 1,
+                WorkloadEventKind::Slow if event.detail.parse::<u64>()? > self.slowest_ms => {
+                    self.slowest_ms = event.detail.parse()?
+                }
+                WorkloadEventKind::Slow => continue,
+                _ => {}
+            }
+            kafka.context.note(format_args!("{event:?}"));
+        }
         Ok(())
     }
 
-    fn median(&self) -> f64 {
+    pub(super) fn report(&self, kafka: &KafkaPods<'_>, name: &str) {
+        let [least, median, most] = [0, 50, 100].map(|percent| percentile(&self.seconds, percent));
+        let changes = self.leader_changes;
+        let slowest = if self.slowest_ms == 0 { "under 50".to_owned() } else { self.slowest_ms.to_string() };
+        kafka.context.report(&format!("{name}: {median:.2} s ({least:.2} to {most:.2}), {changes} changes of leaders, slowest record {slowest} ms\n"));
+    }
+
+    pub(super) fn median(&self) -> f64 {
         percentile(&self.seconds, 50)
     }
 }
 
-fn leader_changes(kafka: &KafkaPods<'_>) -> Result<usize> {
-    let events = parse_events(&kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?)?;
-    let kinds = [WorkloadEventKind::Leader, WorkloadEventKind::PartitionLeader];
-    Ok(events.iter().filter(|event| kinds.contains(&event.kind)).count())
+pub(super) fn load_events(kafka: &KafkaPods<'_>) -> Result<Vec<WorkloadEvent>> {
+    parse_events(&kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?)
 }

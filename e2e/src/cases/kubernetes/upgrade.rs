@@ -23,6 +23,7 @@ use crate::wait;
 const OLD_IMAGE: &str = "registry.example.com/kraftlet:earlier";
 
 const GUIDE: &str = "how-to/upgrade-kraftlet.md";
+const OLDER_GUIDE: &str = "how-to/upgrade-older-releases.md";
 const UPGRADE_OF_SERVERS: &str = "how-to/upgrade-kraftlet.md#2. Upgrade webhook and signer";
 const UPGRADE_OF_AGENTS: &str = "how-to/upgrade-kraftlet.md#3. Restart each cluster";
 
@@ -45,9 +46,11 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.upgrade_chart(&[])?;
     kafka.context.verify("the new chart restarts no pod", template()? == old_template)?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    commit_retention(kafka, 100, "cannot apply all of them")?;
     revoke_beside_old_agents(kafka)?;
 
     reader.follow(UPGRADE_OF_AGENTS)?;
+    commit_retention(kafka, 200, "while it runs, in force")?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     expect_revoked(kafka, "the new agents")?;
 
@@ -63,10 +66,25 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow_text(&start_of_earlier_release()?)?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
     expect_revoked(kafka, "the old agents after the rollback")?;
+    let configs = kafka.run_tool("events-0", "configs", "--describe --entity-type brokers")?;
+    kafka.context.verify_observed(
+        "no value of the new agents hides the file",
+        !configs.contains("log.retention"),
+        &configs,
+    )?;
 
     let acknowledged = kafka.end_load(true)?;
     kafka.context.report(&format!("{acknowledged} records, none lost\n"));
     Ok(())
+}
+
+fn commit_retention(kafka: &KafkaPods<'_>, hours: u32, want: &str) -> Result<()> {
+    kafka
+        .upgrade_chart(&[&json!({"settings": {"properties": {"all": {"log.retention.hours": hours}}}}).to_string()])?;
+    kafka.context.eventually(&format!("the status has {want:?}"), || {
+        let status = kafka.run_plugin(&["status"])?.stdout;
+        wait::holds(status.contains(want), || status)
+    })
 }
 
 /// This release has a chart for Kafka too. Of the values of both charts, only kraftlet's image changes.
@@ -107,30 +125,34 @@ pub(super) fn from_06d0c1a(kafka: &mut KafkaPods<'_>) -> Result<()> {
 /// Uses a right and a value that 0.3.0 does not know, and then follows the way back.
 fn return_to_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let load = json!({"namespace": kafka.namespace, "serviceAccount": APPLICATION});
-    let shop = json!({"namespace": kafka.namespace, "serviceAccount": "shop", "produce": ["orders"]});
+    let mut shop = json!({"namespace": kafka.namespace, "serviceAccount": "shop", "produce": ["orders"]});
     let allow = |entries: Value| {
         let values = format!("--set stopped=false --set-json 'settings.clients.allow={entries}'");
         reader.run(&format!("helm upgrade events manifests/kafka --reuse-values {values}\n"), "")
     };
-    let expect_rights = |claim: &str, are_granted: bool| {
+    let expect_acls = |claim: &str, has_record: bool| {
         kafka.context.eventually(claim, || {
             let acls = kafka.run_tool("events-0", "acls", "--list")?;
-            wait::holds(acls.contains(".shop") == are_granted, || acls)
+            let may_write = acls.contains(".shop, host=*, operation=WRITE");
+            wait::holds(may_write && acls.contains("kraftlet-rights-v1") == has_record, || acls)
         })
     };
     allow(json!([load, shop]))?;
-    expect_rights("the new agents grant the right", true)?;
+    expect_acls("the new agents grant the right", true)?;
+    shop["keepAcls"] = json!(true);
+    allow(json!([load, shop]))?;
+    expect_acls("the new agents give its ACLs back", false)?;
     allow(json!([load]))?;
-    expect_rights("the new agents withdraw the right", false)?;
 
-    let steps = read_page(&format!("{GUIDE}#Back to 0.3.0"))?;
+    let steps = read_page(&format!("{OLDER_GUIDE}#Back to 0.3.0"))?;
     let (save, apply) = steps.split_once("Delete from that file").context("the guide does not edit the values")?;
     reader.follow_text(save)?;
     reader.run("! helm upgrade events old/manifests/kafka -f events-values.yaml\n", "stopped")?;
     reader.run("sed -i /^stopped:/d events-values.yaml\n", "")?;
     reader.follow_text(apply)?;
     // The case has upgraded twice.
-    reader.follow_text(&start_of_earlier_release()?.replace("helm rollback kraftlet", "helm rollback kraftlet 1"))
+    reader.follow_text(&start_of_earlier_release()?.replace("helm rollback kraftlet", "helm rollback kraftlet 1"))?;
+    expect_acls("the application keeps its ACLs with the earlier release", false)
 }
 
 /// The guide shows the image of one earlier release. The reader's plugin stays the new one.
@@ -256,7 +278,7 @@ fn prepare_rollback(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     kafka.kubectl(&["patch", "configmap", "events", "-p", patch])?;
     kafka.expect_plugin_succeeds(&["restart", "events-1"])?;
     expect_revoked(kafka, "the new agents")?;
-    reader.follow(&format!("{GUIDE}#Back to 0.2.0"))?;
+    reader.follow(&format!("{OLDER_GUIDE}#Back to 0.2.0"))?;
     let copy = read_copy()?;
     let is_same = serde_json::from_str::<Value>(&copy)? == serde_json::from_str::<Value>(&record)?;
     kafka.context.verify_observed("the settings have the same record again", is_same, copy)

@@ -119,11 +119,13 @@ fn typo_and_revert(delivery: &mut Delivery<'_, '_>) -> Result<()> {
 
 fn change_property(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     let set = |values: &mut serde_json::Value| {
-        values["settings"]["properties"]["all"]["log.retention.ms"] = json!(604_800_001)
+        values["settings"]["properties"]["all"]["transactional.id.expiration.ms"] = json!(604_800_001)
     };
     delivery.commit("a property", COMBINED_PODS, set)?;
     for pod in COMBINED_PODS {
-        let line = delivery.kafka.in_kafka(pod, "sed -n /^log.retention.ms/p /run/kraftlet/server.properties")?;
+        let line = delivery
+            .kafka
+            .in_kafka(pod, "sed -n /^transactional.id.expiration.ms/p /run/kraftlet/server.properties")?;
         delivery.kafka.context.verify_observed(
             &format!("{pod} has the value"),
             line.trim().ends_with("=604800001"),

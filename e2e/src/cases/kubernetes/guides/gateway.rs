@@ -11,8 +11,11 @@ use crate::cases::kubernetes::guides::clients::prepare_outside_client;
 use crate::cases::kubernetes::page_reader::{PageReader, split_page};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::network::NODE_IP;
+use crate::machine::conda::CondaEnvironment;
 use crate::process::{ChildProcess, append_to, output_of, retried};
 use crate::repository;
+
+pub(crate) const TRAEFIK: CondaEnvironment = CondaEnvironment { name: "traefik-3.7", packages: &["traefik=3.7"] };
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
@@ -21,7 +24,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     })
 }
 
-/// Consumes through a proxy that follows the routes. Only that proxy listens on the node's address.
+/// Consumes through Traefik, which follows the routes. Only Traefik listens on the node's address.
 fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let node = &kafka.cluster.node;
     let folder = repository().join("e2e/kubernetes");
@@ -30,16 +33,21 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     download.args(["mod", "download", "-json", "sigs.k8s.io/gateway-api"]).current_dir(folder.join("cert-manager"));
     let module: Value = serde_json::from_str(&retried(|| output_of(&mut download))?)?;
     let module = module["Dir"].as_str().context("the module has no folder")?;
-    let crd = format!("{module}/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml");
+    let crd = format!("{module}/config/crd/standard");
     kafka.cluster.kubectl(&["apply", "--server-side", "-f", &crd])?;
-    kafka.cluster.kubectl(&["wait", "--for=condition=Established", "-f", &crd, "--timeout=60s"])?;
+    kafka.cluster.kubectl(&["wait", "--for=condition=Established", "crds", "--all", "--timeout=60s"])?;
+    kafka.apply(include_str!("../../../../kubernetes/gateway.yaml"))?;
+
     prepare_outside_client(reader)?;
     let (routes, check) = split_page("how-to/other-clients.md#One gateway", "resolve to the Gateway")?;
     reader.follow_text(&routes)?;
-    let mut python = node.in_network("python3".as_ref());
-    python.arg(folder.join("gateway.py")).args([NODE_IP, "443"]).arg(node.programs.path("kubectl"));
-    python.env("KUBECONFIG", reader.folder.join("kubeconfig"));
-    let _gateway = ChildProcess::start("gateway", &mut python, &kafka.context.folder.join("gateway.log"))?;
+
+    let program = TRAEFIK.find(&kafka.context.testbed.cache).context("Traefik is not installed")?.join("bin/traefik");
+    let mut traefik = node.in_network(&program);
+    traefik.arg(format!("--entryPoints.kafka.address={NODE_IP}:443"));
+    traefik.args(["--providers.kubernetesGateway", "--global.checkNewVersion=false", "--log.level=INFO"]);
+    traefik.env("KUBECONFIG", node.kubeconfig("admin"));
+    let _gateway = ChildProcess::start("gateway", &mut traefik, &kafka.context.folder.join("gateway.log"))?;
     for pod in &kafka.pods {
         writeln!(append_to(&reader.folder.join("hosts"))?, "{NODE_IP} {pod}.kafka.example.com")?;
     }

@@ -16,6 +16,10 @@ const NEEDS_NO_RESTART: [&str; 5] = [
     "/settings/formed",
 ];
 
+/// Those of the samples that Kafka changes while it runs.
+const LIVE_PROPERTIES: [&str; 4] =
+    ["log.retention.hours", "num.replica.fetchers", "num.io.threads", "min.insync.replicas"];
+
 const UNUSED_VALUES: &str = "kraftlet.dev/unused-values";
 
 /// Values that only say what holds without them, in the clusters of this case.
@@ -32,6 +36,10 @@ pub(super) fn has_effect(change: &ValueChange, with: &ReleaseObjects, without: &
     if NEEDS_NO_RESTART.iter().any(|key| change.pointer.starts_with(key)) {
         return with != without;
     }
+    if change.pointer.starts_with("/settings/properties") && live_lines(with) != live_lines(without) {
+        return true;
+    }
+
     // Other settings reach a node only by a new pod template.
     let mut keys = with.0.keys().chain(without.0.keys());
     keys.any(|key| match key.as_str() {
@@ -62,11 +70,19 @@ pub(super) fn is_named(change: &ValueChange, messages: &str) -> bool {
     let messages = messages.to_lowercase();
     let mut words = Vec::from_iter(change.segments().filter(|word| !["settings", "node", "name"].contains(word)));
     add_words(&change.value, &mut words);
+
+    // Nearly every message has this key of a listener as a word.
+    words.retain(|word| *word != "for");
     words.into_iter().any(|word| {
         // A message about one listener does not say which list it is from.
         let singular = word.trim_start_matches("extra").trim_end_matches('s').to_lowercase();
         singular.len() > 2 && messages.contains(&singular)
     })
+}
+
+fn live_lines(objects: &ReleaseObjects) -> Vec<&str> {
+    let lines = text(&objects.get(SETTINGS)["data"]["cluster.yaml"]).lines();
+    lines.filter(|line| LIVE_PROPERTIES.iter().any(|key| line.contains(key))).collect()
 }
 
 fn without_warnings(object: &Value) -> Value {

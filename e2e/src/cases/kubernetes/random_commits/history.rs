@@ -56,6 +56,13 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
         Ok(Self { rendered: release.render()?, release, former_values, settled: stored.clone(), stored })
     }
 
+    pub(super) fn give_past(&mut self) -> Result<()> {
+        self.release.give_past()?;
+        self.stored = ReleaseObjects::stored(self.release.kafka)?;
+        self.settled = self.stored.clone();
+        Ok(())
+    }
+
     /// Returns the outcome and the messages of all attempts. An error begins with the rule that is broken.
     pub(super) fn commit(&mut self, commit: &Commit) -> Result<(CommitOutcome, String)> {
         self.release.kafka.context.note(format_args!("commit {commit}"));

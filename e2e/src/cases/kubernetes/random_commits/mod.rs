@@ -23,6 +23,7 @@ mod life;
 
 use std::collections::BTreeMap;
 use std::env;
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 
@@ -32,6 +33,7 @@ use crate::cases::kubernetes::random_commits::generator::CommitGenerator;
 use crate::cases::kubernetes::random_commits::history::{CommitHistory, CommitOutcome};
 use crate::cases::kubernetes::random_commits::release::ChartRelease;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::wait;
 
 const SEED_VARIABLE: &str = "KRAFTLET_COMMIT_SEED";
 
@@ -74,6 +76,32 @@ pub(super) fn random_lives(kafka: &mut KafkaPods<'_>) -> Result<()> {
     with_setup(kafka, |kafka, agents| life::run(kafka, agents, seed()?, releases))
 }
 
+/// Until a cluster has formed, the webhook looks for its agents at the review of each pod.
+pub(super) fn hundred_brokers(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    with_setup(kafka, |kafka, agents| {
+        let mut release = ChartRelease::new(kafka, agents, DeliveryTool::Helm, &["dedicated"])?;
+        let kafka = release.kafka;
+        kafka.kubectl(&["delete", "configmap", "kraftlet-state"])?;
+        release.git.values["pools"][1]["replicas"] = 100.into();
+
+        let begun = Instant::now();
+        release.apply()?;
+        kafka.context.eventually("a new cluster of 100 brokers has all its pods", || {
+            let count = kafka.kubectl(&["get", "pods", "--no-headers"])?.lines().count();
+            wait::holds(count == 103, || count.to_string())
+        })?;
+
+        let failures = kafka.kubectl(&["get", "events", "--no-headers", "--field-selector=reason=FailedCreate"])?;
+        kafka.context.note(&failures);
+        kafka.context.report(&format!(
+            "103 pods after {:.0?}, {} Events of failed creations\n",
+            begun.elapsed(),
+            failures.lines().count()
+        ));
+        Ok(())
+    })
+}
+
 fn seed() -> Result<u64> {
     env::var(SEED_VARIABLE).map_or(Ok(fastrand::u64(..1_000_000)), |text| text.parse()).context(SEED_VARIABLE)
 }
@@ -95,11 +123,16 @@ fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn, seed: u64, commits: usi
     let mut outcomes = BTreeMap::new();
     let mut violations = Vec::new();
     let mut numbers = 0..commits;
-    'releases: for (tool, examples) in TOOLS.into_iter().cycle().zip(STARTS.into_iter().cycle()) {
+    'releases: for (release, (tool, examples)) in TOOLS.into_iter().cycle().zip(STARTS.into_iter().cycle()).enumerate()
+    {
         if numbers.is_empty() {
             break;
         }
         let mut history = CommitHistory::install(ChartRelease::new(kafka, agents, tool, examples)?)?;
+        if release % 2 == 0 {
+            history.give_past()?;
+        }
+
         for number in numbers.by_ref().take(per_release) {
             let commit = generator.commit(&history.release.git.values, &history.former_values);
             let result = history.commit(&commit);

@@ -64,6 +64,18 @@ impl<'a, 'b> ChartRelease<'a, 'b> {
     }
 
     /// People do not commit as fast as this case, so an attempt is repeated if the webhook limits its reads.
+    /// What people and other tools leave in the StatefulSets of an installed release.
+    pub(super) fn give_past(&self) -> Result<()> {
+        let patch = json!({"spec": {
+            "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"},
+            "template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "2020-01-01T00:00:00Z"}}},
+        }});
+        for set in self.kafka.kubectl(&["get", "statefulsets", "-o", "name"])?.lines() {
+            self.kafka.kubectl(&["patch", set, "--field-manager=earlier-tool", "-p", &patch.to_string()])?;
+        }
+        Ok(())
+    }
+
     pub(super) fn apply(&self) -> Result<ToolResult> {
         let mut warnings = String::new();
         wait::poll(wait::DEADLINE, "the webhook reads the settings", || {

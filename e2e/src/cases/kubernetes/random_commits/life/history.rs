@@ -7,10 +7,11 @@ use anyhow::{Context, Result, bail, ensure};
 use kraftlet::cluster::ClusterIdentity;
 use serde_json::{Value, json};
 
+use crate::cases::kubernetes::random_commits::commit::{Commit, ValueChange};
 use crate::cases::kubernetes::random_commits::life::advice::{AdviceShell, BACKUP_FILE};
 use crate::cases::kubernetes::random_commits::life::copy::{ClusterCopy, StartedCluster, list_cas};
 use crate::cases::kubernetes::random_commits::life::kubelet::{KubeletStandIn, PreparedPod};
-use crate::cases::kubernetes::random_commits::life::rules::{ADVICE_RULE, LifeChecker, RESTORE_RULE};
+use crate::cases::kubernetes::random_commits::life::rules::{ADVICE_RULE, COST_RULE, LifeChecker, RESTORE_RULE};
 use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPart, Subset};
 use crate::cases::kubernetes::random_commits::life::{advice, rules};
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, nodes, text};
@@ -70,13 +71,26 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         Ok(history)
     }
 
+    /// A cluster that has had another CA, has the fields of other tools, and has been stopped with them.
+    pub(super) fn give_past(&mut self) -> Result<()> {
+        self.take(&LifeStep::RotateCa)?;
+        self.release.give_past()?;
+        for is_stopped in [true, false] {
+            let change = ValueChange { pointer: "/stopped".to_owned(), value: json!(is_stopped) };
+            self.take(&LifeStep::Commit(Commit { changes: vec![change], ..Commit::default() }))?;
+        }
+        self.release.give_past()
+    }
+
     /// An error has the rule that is broken.
     pub(super) fn take(&mut self, step: &LifeStep) -> Result<LifeOutcome> {
         self.kafka.context.note(format_args!("STEP {step:?}"));
         match step {
             LifeStep::Commit(commit) => {
+                let claims = self.lasting_claims()?;
                 self.release.git.values = commit.applied_to(&self.release.git.values);
                 self.install()?;
+                ensure!(claims.is_subset(&self.lasting_claims()?), COST_RULE);
             }
             LifeStep::Uninstall => self.uninstall()?,
             LifeStep::Install => self.install()?,
@@ -248,7 +262,36 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
 
     fn run_advised(&mut self, command: &str, backup: &[Value]) -> Result<()> {
         self.advised_commands.push(command.to_owned());
-        self.shell.run(command, backup).context(ADVICE_RULE)
+        let claims = self.lasting_claims()?;
+        let anchors = self.published_anchors()?;
+        self.shell.run(command, backup).context(ADVICE_RULE)?;
+
+        let is_removal = command.contains("kraftlet remove");
+        ensure!(is_removal || claims.is_subset(&self.lasting_claims()?), "{COST_RULE}: {command}");
+
+        // The rules on CAs judge what a command about a CA has done.
+        let is_about_ca = is_removal || ["kraftlet-ca", "kraftlet-trust"].iter().any(|name| command.contains(name));
+        ensure!(is_about_ca || anchors.is_empty() || anchors == self.published_anchors()?, "{COST_RULE}: {command}");
+        Ok(())
+    }
+
+    /// The uids of the claims that are neither being deleted nor have an owner with which they would be.
+    fn lasting_claims(&self) -> Result<BTreeSet<String>> {
+        let mut claims = self.kafka.list("pvc")?;
+        claims.retain(|claim| {
+            ["deletionTimestamp", "ownerReferences"].iter().all(|key| claim["metadata"][key].is_null())
+        });
+        Ok(claims.iter().map(|claim| claim["metadata"]["uid"].to_string()).collect())
+    }
+
+    fn published_anchors(&self) -> Result<String> {
+        self.kafka.kubectl(&[
+            "get",
+            "configmap",
+            "kraftlet-trust",
+            "--ignore-not-found",
+            r"-o=jsonpath={.data.events\.crt}",
+        ])
     }
 
     /// Runs `init` of each pod once. If all succeed, the cluster forms.

@@ -6,6 +6,7 @@
 //! 3. A complete restore gives the former id and CA, in any order.
 //! 4. Each refusal has a command, and that command leads out of it.
 //! 5. A disk returns to a retired CA only after a confirmation.
+//! 6. A commit keeps the disks. So does an advised command, and also the trust anchors, unless it is meant to change them.
 
 mod step;
 mod disks;
@@ -50,6 +51,10 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn, seed: u64, r
     let mut violations = Vec::new();
     for (tool, examples) in TOOLS.into_iter().cycle().zip(STARTS.into_iter().cycle()).take(releases) {
         let mut history = LifeHistory::begin(ChartRelease::new(kafka, agents, tool, examples)?)?;
+        if examples.is_empty() {
+            history.give_past()?;
+        }
+
         let mut outcome = LifeOutcome::Started;
         for number in 0..STEPS_PER_RELEASE {
             let step = LifeStep::draw(&mut generator, &history.release.git.values, outcome != LifeOutcome::NoPods);

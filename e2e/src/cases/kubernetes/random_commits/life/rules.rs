@@ -14,6 +14,7 @@ pub(super) const DISK_RULE: &str = "init has changed a disk";
 pub(super) const CA_RULE: &str = "a cluster has got another CA without an order";
 pub(super) const RETIRED_RULE: &str = "a disk has returned to a retired CA without a confirmation";
 pub(super) const RESTORE_RULE: &str = "a complete restore does not give the former cluster";
+pub(super) const COST_RULE: &str = "a step has cost a disk or the trust anchors";
 pub(super) const ADVICE_RULE: &str = "the advice does not lead out of a refusal";
 
 pub(super) const ORIGIN_FILE: &str = "kraftlet-origin.json";

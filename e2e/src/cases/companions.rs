@@ -1,0 +1,174 @@
+//! The real Kafka Streams, Connect and MirrorMaker 2, each with only its entry in the guide. One cluster is both sides of
+//! the mirror.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use regex::Regex;
+
+use crate::cases::kubernetes::clients::connect_jars;
+use crate::cases::rights::expect_in_force;
+use crate::cluster::TestCluster;
+use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
+use crate::cluster::tools::run_tools;
+use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
+use crate::process::{ChildProcess, output_of};
+use crate::repository;
+
+struct Companions<'a> {
+    context: &'a CaseContext<'a>,
+    cluster: TestCluster,
+    jars: PathBuf,
+}
+
+const SMALL_TOPICS: &str =
+    "properties: {all: {offsets.topic.num.partitions: 1, transaction.state.log.num.partitions: 1}}";
+
+const WORKER: &str = "config.storage.replication.factor=1
+offset.storage.replication.factor=1
+status.storage.replication.factor=1
+offset.storage.partitions=1
+plugin.discovery=service_load
+";
+
+const CONNECT: &str = "group.id=connect
+config.storage.topic=connect-configs
+offset.storage.topic=connect-offsets
+status.storage.topic=connect-status
+key.converter=org.apache.kafka.connect.storage.StringConverter
+value.converter=org.apache.kafka.connect.storage.StringConverter
+listeners=http://127.0.0.1:0
+";
+
+const MIRROR: &str = "clusters=source,target
+source->target.enabled=true
+source->target.topics=words,prices
+replication.factor=1
+checkpoints.topic.replication.factor=1
+heartbeats.topic.replication.factor=1
+offset-syncs.topic.replication.factor=1
+";
+
+pub(crate) fn cases() -> Vec<TestCase> {
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/companions", 4, run)]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let programs = Companions::start(context)?;
+    for account in ["topics", "exporter", "count"] {
+        fs::write(context.folder.join(account), programs.properties_of(account, "")?)?;
+    }
+    context
+        .verify_that("a tool creates, changes and deletes topics, and reads none", programs.call("manage", "topics"))?;
+
+    let streams = programs.spawn("streams", &["Companions", "count", "count"])?;
+    context.eventually("Streams counts, and purges its repartition topic", || {
+        run_tools(context, &programs.cluster, "seq 20 | kafka console-producer --topic words")?;
+        programs.call("purged", "exporter")
+    })?;
+    drop(streams);
+    context.verify_that(
+        "an observer sees configs and lag, but reads and changes nothing",
+        programs.call("observe", "exporter"),
+    )?;
+
+    fs::write(context.folder.join("connect"), programs.properties_of("connect", "")? + WORKER + CONNECT)?;
+    let worker = programs.spawn("connect", &["org.apache.kafka.connect.cli.ConnectDistributed", "connect"])?;
+    context.eventually("a worker of Connect has read its topics, and joined its group", || {
+        programs.call("connected", "exporter")
+    })?;
+    drop(worker);
+
+    let sides =
+        programs.properties_of("mirror-reader", "source.")? + &programs.properties_of("mirror-writer", "target.")?;
+    fs::write(context.folder.join("mirror"), sides + WORKER + MIRROR + &block_of_guide("properties")?)?;
+    let _mirror = programs.spawn("mirror", &["org.apache.kafka.connect.mirror.MirrorMaker", "mirror"])?;
+    context
+        .eventually("MirrorMaker copies records, partitions and configs", || programs.call("mirrored", "exporter"))?;
+
+    for name in ["streams", "connect", "mirror"] {
+        let log = fs::read_to_string(context.folder.join(format!("{name}.log")))?;
+        context.verify_observed(
+            &format!("{name} has logged no denial"),
+            !log.contains("AuthorizationException"),
+            &log,
+        )?;
+    }
+    Ok(())
+}
+
+fn block_of_guide(language: &str) -> Result<String> {
+    let guide = fs::read_to_string(repository().join("docs/how-to/topics-and-companions.md"))?;
+    guide
+        .split("```")
+        .find_map(|block| block.strip_prefix(language))
+        .map(str::to_owned)
+        .context("the guide has no such block")
+}
+
+impl<'a> Companions<'a> {
+    fn start(context: &'a CaseContext<'a>) -> Result<Self> {
+        let jars = connect_jars(context)?.join("*");
+        let mut javac = Command::new("javac");
+        javac
+            .args(["-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp"])
+            .arg(&jars)
+            .arg("-d")
+            .arg(&context.folder);
+        output_of(javac.arg(repository().join("e2e/java/src/Companions.java")))?;
+
+        // Without a signer, an entry names the principal of its service account.
+        let entries = block_of_guide("yaml")?.replace('\n', "\n  ");
+        let entries = Regex::new("namespace: kafka, serviceAccount: ([a-z-]+)")?
+            .replace_all(&entries, "principal: 'User:CN=kafka.$1'");
+        let settings = format!("{LOCAL_CA}{SMALL_TOPICS}\nclients:\n  allow:{entries}");
+        let mut cluster = small_cluster(context, "4.3.1", SmallLayout::Combined(1), &settings)?;
+        cluster.bring_up()?;
+        cluster.start_sidecars()?;
+        expect_in_force(context, &cluster)?;
+        Ok(Self { context, cluster, jars })
+    }
+
+    /// Issues a certificate, and returns the lines of a client that has it.
+    fn properties_of(&self, account: &str, prefix: &str) -> Result<String> {
+        let folder = &self.context.folder;
+        let pki = OpensslPki::new(&folder.join("pki"), KeyFormat::EcPkcs8)?;
+        fs::copy(folder.join("ca/ca.crt"), pki.certificate("ca"))?;
+        fs::copy(folder.join("ca/ca.key"), pki.key("ca"))?;
+        pki.leaf("ca", account, &format!("kafka.{account}"), "", TWENTY_DAYS)?;
+        fs::write(
+            folder.join(format!("{account}.pem")),
+            fs::read_to_string(pki.key(account))? + &pki.certificates(&[account])?,
+        )?;
+
+        let address = self.cluster.first_broker()?.listener_at(9092)?;
+        let lines = format!(
+            "bootstrap.servers={address} security.protocol=SSL ssl.keystore.type=PEM ssl.keystore.location={account}.pem \
+             ssl.truststore.type=PEM ssl.truststore.location=ca/ca.crt"
+        );
+        Ok(lines.split(' ').map(|line| format!("{prefix}{line}\n")).collect())
+    }
+
+    fn call(&self, role: &str, account: &str) -> Result<()> {
+        output_of(&mut self.java(&["Companions", role, account])).map(drop)
+    }
+
+    fn spawn(&self, name: &str, arguments: &[&str]) -> Result<ChildProcess> {
+        ChildProcess::start(name, &mut self.java(arguments), &self.context.folder.join(format!("{name}.log")))
+    }
+
+    fn java(&self, arguments: &[&str]) -> Command {
+        let mut java = Command::new("java");
+        java.current_dir(&self.context.folder).args([
+            "-Xmx400m",
+            "-XX:+UseSerialGC",
+            "-XX:TieredStopAtLevel=1",
+            "-Dlog4j2.level=WARN",
+        ]);
+        java.arg("-cp").arg(format!("{}:.", self.jars.display())).args(arguments);
+        java
+    }
+}

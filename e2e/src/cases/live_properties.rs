@@ -1,0 +1,193 @@
+//! Properties that change while real Kafka runs, beside values that a person sets.
+
+use anyhow::{Context, Result};
+use kraftlet::kafka::NodeConfig;
+
+use crate::api_stand_in::ApiStandIn;
+use crate::cases::doctor::expect_reasons;
+use crate::cases::effective_config::{
+    expect_condition, expect_no_condition, node_id, run_printed_command, set_dynamic,
+};
+use crate::cluster::TestCluster;
+use crate::cluster::node::TestNode;
+use crate::cluster::settings::{LOCAL_CA, SmallLayout, dynamic_quorum_settings, small_cluster};
+use crate::cluster::tools::run_tools;
+use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::kraftlet_client::KraftletClient;
+use crate::wait;
+
+struct LiveCluster<'a> {
+    context: &'a CaseContext<'a>,
+    cluster: TestCluster,
+}
+
+const RETENTION: &str = "log.retention.ms";
+
+pub(crate) fn cases() -> Vec<TestCase> {
+    let mut cases = Vec::new();
+    for release in ["3.9.2", "4.4.0"] {
+        let name = format!("kafka/live-properties/{release}");
+        cases.push(TestCase::standalone(CaseTag::Kafka, format!("{name}-combined"), 3, move |context| {
+            combined(context, release)
+        }));
+        cases.push(TestCase::standalone(CaseTag::Kafka, format!("{name}-dedicated"), 2, move |context| {
+            dedicated(context, release)
+        }));
+    }
+    cases
+}
+
+fn combined(context: &CaseContext<'_>, release: &str) -> Result<()> {
+    let mut live = LiveCluster::start(context, release, SmallLayout::Combined(3), 3)?;
+    live.commit("all: {log.retention.hours: 200, min.insync.replicas: 1}")?;
+    live.expect_on_brokers(RETENTION, "720000000")?;
+    live.expect_on_brokers("min.insync.replicas", "1")?;
+    live.expect_status("2 lines that Kafka changes while it runs, in force")?;
+    expect_reasons(context, &live.cluster, &[], &["RestartPending", "PropertyOverridden", "MinIsrOverridden"])?;
+
+    newer_intent_wins(&live)?;
+    if release.starts_with('4') { min_isr_waits_for_all_brokers(&mut live) } else { Ok(()) }
+}
+
+fn newer_intent_wins(live: &LiveCluster<'_>) -> Result<()> {
+    let by_hand = "kafka configs --alter --entity-type brokers --entity-default --add-config log.retention.ms=5000000";
+    run_tools(live.context, &live.cluster, by_hand)?;
+    live.expect_on_brokers(RETENTION, "5000000")?;
+    let first = live.cluster.first_broker()?;
+    set_dynamic(first, 9091, RETENTION, "6000000")?;
+    expect_condition(live.context, first, "PropertyOverridden")?;
+
+    live.commit("all: {log.retention.hours: 200}")?;
+    live.expect_on_brokers("min.insync.replicas", "2")?;
+    live.expect(first, RETENTION, "6000000")?;
+    live.expect_status("does not use all of them")?;
+
+    live.commit("all: {log.retention.hours: 300}")?;
+    live.expect_on_brokers(RETENTION, "1080000000")?;
+    expect_no_condition(live.context, first, "PropertyOverridden")
+}
+
+fn min_isr_waits_for_all_brokers(live: &mut LiveCluster<'_>) -> Result<()> {
+    live.cluster.stop_pod("demo-2")?;
+    live.commit("all: {log.retention.hours: 300, min.insync.replicas: 1}")?;
+    let first = live.cluster.node("demo-0")?;
+    let message = live.context.eventually("the change waits for the stopped broker", || {
+        let message = expect_condition(live.context, first, "PropertyNotApplied")?;
+        wait::holds(message.contains("broker 2 is not known to be in sync"), String::new).map(|()| message)
+    })?;
+    live.expect(first, "min.insync.replicas", "2")?;
+
+    run_printed_command(live.context, &live.cluster, &message)?;
+    live.expect(first, "min.insync.replicas", "1")?;
+    expect_no_condition(live.context, first, "PropertyNotApplied")
+}
+
+fn dedicated(context: &CaseContext<'_>, release: &str) -> Result<()> {
+    let mut live = LiveCluster::start(context, release, SmallLayout::Dedicated(1), 1)?;
+    live.commit(
+        "broker: {num.io.threads: 40, log.cleaner.min.cleanable.ratio: '0.40'}, controller: {num.io.threads: 3}",
+    )?;
+    live.expect_on_brokers("num.io.threads", "40")?;
+    live.expect_on_brokers(RETENTION, "604800000")?;
+    let controller = live.cluster.node("demo-0")?;
+    if release.starts_with('3') {
+        live.expect_pending_restart(controller, r#"["num.io.threads"]"#)?;
+        live.expect_status("restart --only-pending")?;
+    } else {
+        live.expect(controller, "num.io.threads", "3")?;
+        live.expect_status("in force")?;
+    }
+
+    // Only the container restarts, so its file still has the first settings.
+    live.cluster.node_mut("broker-0")?.kafka.stop()?;
+    live.cluster.start_kafka("broker-0")?;
+    live.expect_on_brokers("num.io.threads", "40")?;
+    live.expect_on_brokers(RETENTION, "604800000")?;
+
+    refused_value_holds_back_no_other(&live)?;
+    commit_during_stop(&mut live)
+}
+
+fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
+    let broker = live.cluster.first_broker()?;
+    live.commit("broker: {num.io.threads: 40, log.cleaner.threads: 0, log.retention.minutes: 90}")?;
+    live.expect_on_brokers(RETENTION, "5400000")?;
+    let message = expect_condition(live.context, broker, "PropertyNotApplied")?;
+    live.context.verify(
+        "the condition has the key and the remedy",
+        message.contains("log.cleaner.threads") && message.contains("--only-pending"),
+    )?;
+    live.expect_pending_restart(broker, "log.cleaner.threads")
+}
+
+fn commit_during_stop(live: &mut LiveCluster<'_>) -> Result<()> {
+    live.cluster.stop_pod("broker-0")?;
+    live.cluster.stop_pod("demo-0")?;
+    live.commit("broker: {log.cleaner.threads: 0, log.retention.ms: 7000000}")?;
+    live.cluster.start_pod("demo-0")?;
+    live.cluster.start_pod("broker-0")?;
+
+    live.expect_on_brokers(RETENTION, "7000000")?;
+    live.expect_on_brokers("log.cleaner.threads", "0")?;
+    live.context.eventually("the broker has no dynamic config left", || {
+        let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
+        wait::holds(!configs.contains("DYNAMIC_BROKER_CONFIG"), || configs)
+    })
+}
+
+impl<'a> LiveCluster<'a> {
+    fn start(context: &'a CaseContext<'a>, release: &str, layout: SmallLayout, voters: u32) -> Result<Self> {
+        let quorum = dynamic_quorum_settings(context, 0..voters)?;
+        let mut live =
+            Self { context, cluster: small_cluster(context, release, layout, &format!("{LOCAL_CA}{quorum}"))? };
+        live.commit("all: {log.retention.hours: 100}")?;
+        live.cluster.bring_up()?;
+        live.cluster.start_sidecars()?;
+        live.expect_status("in force")?;
+        Ok(live)
+    }
+
+    fn commit(&self, properties: &str) -> Result<()> {
+        self.context.note(format_args!("commit {properties}"));
+        self.cluster.edit_settings(|text| {
+            let others = text.split("\nproperties: ").next().unwrap_or_default();
+            format!("{others}\nproperties: {{{properties}}}\n")
+        })
+    }
+
+    fn expect_on_brokers(&self, key: &str, want: &str) -> Result<()> {
+        self.cluster.brokers()?.iter().try_for_each(|pod| self.expect(self.cluster.node(pod)?, key, want))
+    }
+
+    fn expect(&self, node: &TestNode, key: &str, want: &str) -> Result<()> {
+        self.context.eventually(&format!("{} uses {key}={want}", node.pod), || {
+            let found = read_config(node, key)?;
+            wait::holds(found.value.as_deref() == Some(want), || format!("{found:?}"))
+        })
+    }
+
+    fn expect_pending_restart(&self, node: &TestNode, want: &str) -> Result<()> {
+        self.context.eventually(&format!("{} needs a restart for {want}", node.pod), || {
+            let keys = node.agent()?.status()?["changedKeys"].to_string();
+            wait::holds(keys.contains(want), || keys)
+        })
+    }
+
+    fn expect_status(&self, want: &str) -> Result<()> {
+        let api = ApiStandIn::start(&self.cluster)?;
+        let output = self.context.eventually(&format!("the status of the properties has {want:?}"), || {
+            let output = api.plugin("status")?.output();
+            let is_shown = output.lines().any(|line| line.starts_with("properties: ") && line.contains(want));
+            wait::holds(is_shown, || output.clone()).map(|()| output)
+        })?;
+        self.context.note(output);
+        Ok(())
+    }
+}
+
+fn read_config(node: &TestNode, key: &str) -> Result<NodeConfig> {
+    let id = node_id(node)?;
+    let address = node.listener_at(9091).or_else(|_| node.listener_at(9093))?;
+    let client = KraftletClient::read(&node.store_folder())?;
+    client.query(&address, async |kafka| kafka.node_configs(id, &[key]).await)?.pop().context("there is no such key")
+}
