@@ -124,11 +124,12 @@
 //!
 //! # From a pod to its injection
 //!
-//! 1. `src/webhook/handler.rs` gets the API server's review of a new pod. [`inject::requested_injection`] reads its
+//! 1. `plan_injection` in `src/webhook/handler.rs` gets the review of a new pod. [`inject::requested_injection`] reads its
 //!    annotations, and `src/webhook/settings_reader.rs` the ConfigMap that they name.
-//! 2. `manage` in `src/inject/plan.rs` checks the pod against the settings. It then adds the volumes, Kafka's command, probe
-//!    and preStop hook, and the agent's two containers.
-//! 3. [`inject::render_review`] returns these changes as a JSON patch, or the refusal.
+//! 2. [`inject::plan_managed`] leads to `manage` in `src/inject/plan.rs`, which checks the pod against the settings. It then
+//!    adds the volumes, Kafka's command, probe and preStop hook, and the agent's two containers.
+//! 3. If the settings have no `clusterId`, `src/webhook/identities.rs` records the ids of the cluster.
+//! 4. [`inject::render_review`] returns these changes as a JSON patch, or the refusal.
 //!
 //! # From a pod's name to a formatted disk
 //!
@@ -137,17 +138,20 @@
 //! 1. [`node::read_with_settings`] reads the settings and the pod's name. [`Cluster::node`](cluster::Cluster::node) finds
 //!    the pool of its StatefulSet. The pool has the roles, and gives the node id for the ordinal.
 //!    [`cluster::node_properties()`] builds and checks the lines of `server.properties`.
-//! 2. `InitPlanner::plan` in `src/init/plan.rs` observes the log directories, and gets the certificates.
+//! 2. `check_unlocked` refuses a disk that Kafka holds. After the recovery of a quorum, `NodeRecovery::prepare` may move
+//!    the metadata log aside. Then `InitPlanner::plan` in `src/init/plan.rs` observes the log directories, and gets the certificates.
 //! 3. `plan` in `src/init/storage.rs` queries the other nodes if a disk is empty. [`storage::plan_storage`] then decides for
-//!    each directory: keep it, format it, or refuse.
+//!    each directory: keep it, format it, skip a broken disk, or refuse. `check_broker_disk` and `check_outdated_disk` can
+//!    still refuse that plan.
 //! 4. [`base::disk::apply`] writes the stores and the properties, and formats the directories last.
 //!
 //! # From a due certificate to a verified reload
 //!
-//! 1. `src/sidecar/tls/renewal_loop.rs`: `next_event` waits for the time of the renewal (`src/certificates/schedule.rs`),
-//!    for a changed Secret, or for an order.
-//! 2. [`certificates::step_renewal`] takes that event. It returns the task `Fetch`, and then one task after the other.
-//! 3. `src/sidecar/tls/renewal_executor.rs`: `RenewalExecutor::execute` executes each task:
+//! 1. `src/sidecar/tls/renewal_loop.rs`: `next_event` returns a `Tick` after at most 10 s.
+//! 2. [`certificates::step_renewal`] finds the leaf due (`src/certificates/schedule.rs`). It returns the task `Fetch`, and
+//!    then one task after the other. If another program issues the leaf, `Fetch` waits until the mounted files change.
+//! 3. `src/sidecar/tls/renewal_executor.rs`: `RenewalExecutor::execute` executes each task. `CheckPeers` is in
+//!    `src/sidecar/tls/rotation_planner.rs`; the other first ones go through `src/agent/certificate_stores.rs`.
 //!    - `Fetch`: a file in `src/certificates/sources` gets key, chain and trust anchors.
 //!    - `Preflight`: `preflight` in `src/certificates/preflight.rs` checks them against the requirements of Kafka.
 //!    - `CheckPeers`: [`certificates::next_rotation_step`] decides whether the peers trust the new leaf.
@@ -162,11 +166,11 @@
 //!      `NewLeafHandshakeFailed`. `certificates::renewal::task_results` decides about it.
 //! 4. `publish` in `src/sidecar/tls/publish_renewal.rs` writes the result to the snapshot and to the log.
 //!
-//! # From a readiness probe to its response
+//! # From the quorum to a probe's response
 //!
-//! Two loops write what readiness depends on to the snapshot, independently of probes:
-//! `src/sidecar/quorum/quorum_loop.rs` observes controllers and brokers, and `src/sidecar/tls/channel_loop.rs` makes
-//! handshakes with the listeners.
+//! Two loops write what readiness depends on to the snapshot, independently of probes. `src/sidecar/tls/channel_loop.rs`
+//! makes handshakes with the listeners. In `src/sidecar/quorum/quorum_loop.rs`, `observe_quorum` queries the controllers,
+//! `evaluate_quorum` (`src/quorum/quorum_state.rs`) decides the state, and `publish` writes it.
 //!
 //! 1. [`base::network::serve`] accepts the kubelet's connection and reads the request for `/readyz`.
 //! 2. `src/agent_api/server.rs`: `respond` calls `route` in `src/agent_api/routes.rs`, which returns

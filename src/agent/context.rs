@@ -127,6 +127,11 @@ impl NodeState {
 }
 
 impl SidecarContext {
+    /// Whether other means have configured Kafka, so that the agent has no settings.
+    pub(crate) fn is_attached(&self) -> bool {
+        self.inputs.is_none()
+    }
+
     pub(crate) fn controllers(&self) -> Rc<QuorumClientConfig> {
         Rc::clone(&self.state.controllers.borrow())
     }

@@ -215,13 +215,13 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     let began = Instant::now();
     let snapshot = server.context.snapshots.borrow();
     // The wall clock may have been set since the snapshot was published.
-    let now = snapshot.clock_step.apply(steady_now());
+    let now_on_snapshot_clock = snapshot.clock_step.apply(steady_now());
     let result = match probe {
         Probe::Startupz => health::startupz(&snapshot),
         Probe::Livez => server.context.watchdog.livez(began.into_std()),
         Probe::Readyz => health::readyz(&snapshot, SystemTime::now()),
-        Probe::SafeToStop => health::safe_to_stop(&snapshot, now),
-        Probe::SafeToRemove => health::safe_to_remove(&snapshot, now),
+        Probe::SafeToStop => health::safe_to_stop(&snapshot, now_on_snapshot_clock),
+        Probe::SafeToRemove => health::safe_to_remove(&snapshot, now_on_snapshot_clock),
     };
     let status = if result.passes() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let message = |verb: &str| {
@@ -231,7 +231,8 @@ fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> Htt
     let answer = match probe {
         Probe::SafeToStop => {
             let stop = stop_with_start_refusals(&snapshot);
-            let document = health::render_stop_at(result.passes(), &message("stop"), stop.as_ref(), Some(now));
+            let document =
+                health::render_stop_at(result.passes(), &message("stop"), stop.as_ref(), Some(now_on_snapshot_clock));
             response(status, "application/json", document)
         }
         Probe::SafeToRemove => {

@@ -5,7 +5,7 @@
 //! | quorum | controller | broker | combined |
 //! |---|---|---|---|
 //! | not observed yet | never ready | unfenced | never ready |
-//! | formed | leader, caught up, or not in the settings | unfenced | both |
+//! | healthy, degraded or unstable | leader, caught up, or not in the settings | unfenced | both |
 //! | forming, majority lost, leaderless, wedged or unknown | never ready | unfenced | unfenced |
 //! | an attached agent cannot observe it | all ports | all ports | all ports |
 //! | no leader, and a majority awaits other pods | controller's port | as above | controller's port |
@@ -149,6 +149,7 @@ impl ProbeResult {
     }
 }
 
+/// `now` is only for the expiry of leaves. The age of the observation is measured against the time of the snapshot.
 pub fn readyz(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     if let Some(outdated) = outdated_observation(snapshot) {
         return ProbeResult { probe: "readyz", checks: vec![outdated] };
@@ -330,9 +331,10 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
     let of_kind = |kind| snapshot.channels.iter().filter(move |one| one.kind == kind);
     let checked = of_kind(ChannelKind::Listener).filter(|one| !one.certificate.as_str().is_empty());
     let results: Vec<Option<String>> = checked.map(|one| listener_failure(one, now)).collect();
-    let is_one_working = results.contains(&None) || of_kind(ChannelKind::RaftClient).next().is_none();
+    let is_one_working = results.contains(&None);
+    let controller_has_no_tls = of_kind(ChannelKind::RaftClient).next().is_none();
     let failures: Vec<String> = results.into_iter().flatten().collect();
-    let passes = failures.is_empty() || (is_one_enough && is_one_working);
+    let passes = failures.is_empty() || (is_one_enough && (is_one_working || controller_has_no_tls));
     match of_kind(ChannelKind::Unknown).find(|one| listener_failure(one, now).is_some()) {
         Some(unknown) if passes => {
             let message =

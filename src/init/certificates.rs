@@ -49,14 +49,15 @@ impl NodeCertificates {
     pub(super) fn create_local_cas(&mut self) -> Result<(), CommandError> {
         let of_new_ca = std::mem::take(&mut self.of_new_ca);
         self.fetch(of_new_ca);
-        self.take_failures()
+        self.with_failures(Ok(()))
     }
 
-    /// Fails with the errors of all certificates since the last call.
-    pub(super) fn take_failures(&mut self) -> Result<(), CommandError> {
-        match self.failures.drain(..).reduce(CommandError::combine) {
-            Some(error) => Err(error),
-            None => Ok(()),
+    /// Fails if a certificate has failed since the last call. That error also has the one of `result`.
+    pub(super) fn with_failures<T>(&mut self, result: Result<T, CommandError>) -> Result<T, CommandError> {
+        let Some(failure) = self.failures.drain(..).reduce(CommandError::combine) else { return result };
+        match result {
+            Ok(_) => Err(failure),
+            Err(error) => Err(failure.combine(error)),
         }
     }
 

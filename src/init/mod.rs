@@ -62,7 +62,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     storage::check_unlocked(&inputs)?;
     let wanted = node::required_storage(&inputs)?;
     let origin = DiskOrigin::read(&wanted.metadata_log_dir, &inputs.cluster_id);
-    require_ca_of_disk(&mut inputs, origin.as_ref(), &wanted);
+    set_ca_requirements(&mut inputs, origin.as_ref(), &wanted);
 
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin.clone())?;
     recovery.prepare(&mut inputs).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
@@ -83,7 +83,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 }
 
 /// If the cluster has run, the signer must give this node neither a new CA nor one that a rotation has retired.
-fn require_ca_of_disk(inputs: &mut NodeInputs, origin: Option<&DiskOrigin>, wanted: &DesiredStorage) {
+fn set_ca_requirements(inputs: &mut NodeInputs, origin: Option<&DiskOrigin>, wanted: &DesiredStorage) {
     inputs.needs_existing_ca = match origin {
         Some(origin) => origin.shows_signer_ca(inputs),
         // The nodes with data know whether there was a CA, so one with an empty disk must not be the first to get one.
@@ -134,7 +134,7 @@ fn with_advice(
 /// a certificate. If two pods have the same volume, Kafka may already be running there in the other one.
 fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     let is_formatted = |dir: &&PlannedLogDir| {
-        matches!(dir.outcome, LogDirOutcome::Formatted { .. })
+        matches!(dir.outcome, LogDirOutcome::ToFormat { .. })
             && dir.path.join(META_PROPERTIES).symlink_metadata().is_ok()
     };
     let Some(dir) = plan.directories.iter().find(is_formatted) else { return Ok(()) };
@@ -159,7 +159,7 @@ mod tests {
             let plan = StoragePlan { steps: Vec::new(), directories, notes: Vec::new() };
             assert_eq!(check_still_unformatted(&plan).map_err(|error| error.exit()), want);
         };
-        let formatted = LogDirOutcome::Formatted { directory_id, directory_type: DirectoryType::Metadata };
+        let formatted = LogDirOutcome::ToFormat { directory_id, directory_type: DirectoryType::Metadata };
         check(formatted, Ok(()));
         disk::apply([&DiskStep::replace(root.path().join(META_PROPERTIES), "version=1", 0o644)]).unwrap();
         check(formatted, Err(Exit::Retryable));

@@ -18,7 +18,7 @@ use crate::node;
 use crate::node::{CheckedCertificate, NodeInputs};
 use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
-use crate::program::CommandError;
+use crate::program::{CommandError, both};
 use crate::storage::{DesiredStorage, ObservedStorage, StoragePlan};
 
 pub(super) struct InitPlanner<'a> {
@@ -49,13 +49,13 @@ impl InitPlanner<'_> {
         let mut certificates = NodeCertificates::read_existing(self.inputs);
 
         if certificates.needs_requests() {
-            both(certificates.take_failures(), self.check_before_requests(&log_dirs))?;
+            certificates.with_failures(self.check_before_requests(&log_dirs))?;
             certificates.request_remote();
         }
 
         // An empty disk may need queries to the other nodes, and so the certificates.
         let jars_and_storage = both(self.plan_jars(), self.plan_storage(&log_dirs, &certificates));
-        let ((), (jar_steps, mut storage)) = both(certificates.take_failures(), jars_and_storage)?;
+        let (jar_steps, mut storage) = certificates.with_failures(jars_and_storage)?;
         storage.notes.extend(self.check_outdated_disk(&certificates)?);
         node::check_first_start(self.inputs, &storage)?;
 
@@ -118,13 +118,5 @@ impl InitPlanner<'_> {
         steps.extend(run_files::file_steps(self.inputs, self.settings));
         steps.extend(storage.steps.iter().cloned());
         Ok(InitPlan { steps, storage, certificates, revocation_notes })
-    }
-}
-
-/// If both have failed, the error has the messages of both. A person can then correct everything in one edit.
-fn both<A, B>(first: Result<A, CommandError>, second: Result<B, CommandError>) -> Result<(A, B), CommandError> {
-    match (first, second) {
-        (Err(first), Err(second)) => Err(first.combine(second)),
-        (first, second) => Ok((first?, second?)),
     }
 }

@@ -71,22 +71,19 @@ pub(crate) fn plan(
     let (formation, responses) = query_cluster(wanted, &peers)?;
     let wanted = &DesiredStorage { formation, ..wanted.clone() };
     let planned = plan_with_responses(wanted, found, &responses, &random_ids(found)?);
-    let broker_note = check_broker_disk(inputs, wanted, found, &peers, &responses);
+    let broker_check = check_broker_disk(inputs, wanted, found, &peers, &responses);
 
     // A later attempt must know that the cluster has run, even if no other node responds then.
     let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
     let is_voter_refused = planned.is_err() && !storage::is_only_new_voter(&responses, wanted.node_id, &others);
-    let is_shown_by_peer = storage::has_leader(&responses) || formation.is_shown_by_peer();
-    if is_shown_by_peer && (is_voter_refused || broker_note.is_err()) {
+    let peers_show_formed = storage::has_leader(&responses) || formation.is_shown_by_peer();
+    if peers_show_formed && (is_voter_refused || broker_check.is_err()) {
         write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
     }
 
-    let mut plan = match planned {
-        Ok(plan) => plan,
-        Err(error) => return Err(broker_note.err().into_iter().fold(error, CommandError::combine)),
-    };
-    plan.notes.extend(broker_note?);
-    if formation == ClusterFormation::NeverFormed && !is_shown_by_peer && !has_records(found) {
+    let (mut plan, broker_evidence) = program::both(planned, broker_check)?;
+    plan.notes.extend(broker_evidence);
+    if formation == ClusterFormation::NeverFormed && !peers_show_formed && !has_records(found) {
         plan.notes.push(new_cluster_note(inputs));
     }
 

@@ -8,7 +8,7 @@ use crate::storage::{LogDirOutcome, PlannedLogDir, StoragePlan};
 /// Refuses to format for a release whose layout is unknown, and to create a cluster in which anybody can be any user.
 pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), CommandError> {
     let NodeInputs { cluster, node, .. } = inputs;
-    let is_new = |dir: &PlannedLogDir| matches!(dir.outcome, LogDirOutcome::Formatted { .. });
+    let is_new = |dir: &PlannedLogDir| matches!(dir.outcome, LogDirOutcome::ToFormat { .. });
     let mut refusals = Vec::new();
     let version = cluster.kafka_version;
     if let Some(dir) = plan.directories.iter().find(|dir| is_new(dir))

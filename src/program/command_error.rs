@@ -126,6 +126,14 @@ impl fmt::Display for CommandError {
     }
 }
 
+/// If both have failed, the error has the messages of both. A person can then correct everything in one edit.
+pub fn both<A, B>(first: Result<A, CommandError>, second: Result<B, CommandError>) -> Result<(A, B), CommandError> {
+    match (first, second) {
+        (Err(first), Err(second)) => Err(first.combine(second)),
+        (first, second) => Ok((first?, second?)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ mod https_server;
 mod output_format;
 mod events;
 
-pub use command_error::{CommandError, CommandOutput, Exit};
+pub use command_error::{CommandError, CommandOutput, Exit, both};
 pub use crash::print_backtraces;
 pub use events::event::{EventReporter, InvolvedObject, NewEvent, whole_time};
 pub use events::writer::{MAX_QUEUED_EVENTS, write_event, write_events};

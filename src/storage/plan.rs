@@ -41,7 +41,7 @@ pub enum LogDirOutcome {
     /// It already is formatted, and is not changed. Kafka before 3.7 wrote no id; newer releases add it at their start.
     Kept { directory_id: Option<Uuid> },
     /// With a new `directory.id`.
-    Formatted { directory_id: DirectoryId, directory_type: DirectoryType },
+    ToFormat { directory_id: DirectoryId, directory_type: DirectoryType },
     /// It is on a broken disk, and is skipped.
     Skipped,
 }
@@ -106,7 +106,7 @@ pub fn plan_storage(
                     needed_space.entry(access.device).or_insert(needed).add(&steps);
                 }
                 plan.steps.extend(steps);
-                LogDirOutcome::Formatted { directory_id, directory_type }
+                LogDirOutcome::ToFormat { directory_id, directory_type }
             }
         };
         plan.directories.push(PlannedLogDir { path: dir.path.clone(), outcome });
@@ -157,7 +157,7 @@ impl fmt::Display for PlannedLogDir {
         match self.outcome {
             LogDirOutcome::Kept { directory_id: Some(id) } => write!(f, "is formatted, directory.id {id}; kept"),
             LogDirOutcome::Kept { directory_id: None } => write!(f, "is formatted, without directory.id; kept"),
-            LogDirOutcome::Formatted { directory_id, directory_type } => {
+            LogDirOutcome::ToFormat { directory_id, directory_type } => {
                 write!(f, "becomes a {directory_type} with directory.id {directory_id}")
             }
             LogDirOutcome::Skipped => write!(f, "is on a broken disk; skipped"),

@@ -180,68 +180,90 @@ impl Webhook {
             Err(format!("the review was not read within {seconds} s, because there are too many others"))
         });
         // The permit is returned when the response is complete.
-        let (mut question, permit) = match parsed {
+        let (mut admission, permit) = match parsed {
             Ok(parsed) => parsed,
             Err(message) => {
                 self.metrics.count_unreadable_review();
                 return text_response(StatusCode::BAD_REQUEST, message + "\n");
             }
         };
-        if let Some(disruption) = Disruption::of(&question, is_guarded) {
-            let uid = std::mem::take(&mut question.uid);
-            let mark = is_guarded.then(|| inject::plan_annotation(&question.object, CHECKED_ANNOTATION, "true"));
-            drop((question, permit));
+
+        if let Some(disruption) = Disruption::of(&admission, is_guarded) {
+            let uid = std::mem::take(&mut admission.uid);
+            let mark = is_guarded.then(|| inject::plan_annotation(&admission.object, CHECKED_ANNOTATION, "true"));
+            drop((admission, permit));
             let outcome = self.review_disruption(&disruption, from).await;
             let outcome = outcome.map(|plan| InjectionPlan { warnings: plan.warnings, ..mark.unwrap_or_default() });
             self.metrics.count_disruption(&outcome, started_at.elapsed());
             return response(StatusCode::OK, "application/json", inject::render_review(&uid, &outcome));
         }
-        let is_trial = chart_settings::tried_config_map(&question).is_some();
-        let in_commit = self.check_place_in_commit(&mut question, from).await;
-        let mut outcome = match in_commit.and_then(|()| inject::requested_injection(&question)) {
-            _ if is_binding(&question) => Ok(self.review_binding(&question, from).await),
-            _ if question.resource.resource == "pods" && inject::requests_client_sidecar(&question.object) => {
-                self.ensure_signer_ca(&question.namespace, from).await;
-                inject::admit_client(&question.object, &self.injection_config())
-            }
-            Err(refusal) => Err(refusal),
-            Ok(InjectionRequest::NotRequested) => Ok(inject::plan_unrequested(&question)),
-            Ok(InjectionRequest::Attach(attach)) => inject::plan_attached(&question, &attach, &self.injection_config()),
-            Ok(InjectionRequest::Manage { cluster: name }) => self.review_managed(&question, &name, from).await,
-        };
+
+        let is_trial = chart_settings::tried_config_map(&admission).is_some();
+        let mut outcome = self.plan_injection(&mut admission, from).await;
         if let Ok(plan) = outcome {
-            let count_read = || self.reader.count_read(&question.namespace, from);
-            outcome = SettingsChange { api: &self.api, request: &question, count_read }.check(plan).await;
+            let count_read = || self.reader.count_read(&admission.namespace, from);
+            outcome = SettingsChange { api: &self.api, request: &admission, count_read }.check(plan).await;
         }
-        if let Some(change) = ScaleDown::of(&question)
+
+        // The agents may be slow. Meanwhile other reviews can use the memory.
+        if let Some(change) = ScaleDown::of(&admission)
             && let Ok(plan) = outcome
         {
-            // The agents may be slow. Meanwhile other reviews can use the memory.
-            (question.object, question.old_object) = (Value::Null, Value::Null);
+            (admission.object, admission.old_object) = (Value::Null, Value::Null);
             drop(permit);
-            outcome = self.review_scale_down(&change, &question.namespace, from, plan).await;
-        } else if let Some(deletion) = CompanionDeletion::of(&question) {
-            question.old_object = Value::Null;
+            outcome = self.review_scale_down(&change, &admission.namespace, from, plan).await;
+        } else if let Some(deletion) = CompanionDeletion::of(&admission) {
+            admission.old_object = Value::Null;
             drop(permit);
             outcome =
-                self.companion_deletions.review(&deletion, &self.reader, &question.namespace, from).await.and(outcome);
+                self.companion_deletions.review(&deletion, &self.reader, &admission.namespace, from).await.and(outcome);
         }
+
         if is_trial && let Ok(plan) = &mut outcome {
             // The real change follows, with the same warnings.
             plan.warnings.clear();
         }
-        let outcome = inject::admit_dry_run(&question, outcome);
+        self.conclude(&admission, outcome, from, started_at)
+    }
+
+    /// The changes to a pod, a StatefulSet or a binding, by what its annotations request.
+    async fn plan_injection(&self, admission: &mut AdmissionRequest, from: IpAddr) -> PlanResult {
+        if is_binding(admission) {
+            return Ok(self.review_binding(admission, from).await);
+        }
+        if admission.resource.resource == "pods" && inject::requests_client_sidecar(&admission.object) {
+            self.ensure_signer_ca(&admission.namespace, from).await;
+            return inject::admit_client(&admission.object, &self.injection_config());
+        }
+
+        self.check_place_in_commit(admission, from).await?;
+        match inject::requested_injection(admission)? {
+            InjectionRequest::NotRequested => Ok(inject::plan_unrequested(admission)),
+            InjectionRequest::Attach(attach) => inject::plan_attached(admission, &attach, &self.injection_config()),
+            InjectionRequest::Manage { cluster: name } => self.review_managed(admission, &name, from).await,
+        }
+    }
+
+    /// Logs and counts the outcome, and renders it.
+    fn conclude(
+        &self,
+        admission: &AdmissionRequest,
+        outcome: PlanResult,
+        from: IpAddr,
+        started_at: Instant,
+    ) -> HttpResponse {
+        let outcome = inject::admit_dry_run(admission, outcome);
         if let Err(refusal) = &outcome
             && self.count_refusal_log(from)
         {
             // Any pod can send a review in the name of another namespace, so its address is logged too.
-            let AdmissionRequest { namespace, resource, .. } = &question;
+            let AdmissionRequest { namespace, resource, .. } = admission;
             let (resource, reason) = (&resource.resource, refusal.reason());
             tracing::info!(namespace, resource, reason = reason.name(), %from, "refused: {refusal}");
         }
-        self.metrics.count_review(&question, &outcome, started_at.elapsed());
-        let outcome = inject::admit_without_sidecar(&question, outcome);
-        response(StatusCode::OK, "application/json", inject::render_review(&question.uid, &outcome))
+        self.metrics.count_review(admission, &outcome, started_at.elapsed());
+        let outcome = inject::admit_without_sidecar(admission, outcome);
+        response(StatusCode::OK, "application/json", inject::render_review(&admission.uid, &outcome))
     }
 
     /// Refuses an object that must not be applied before the rest of its commit. A trial of settings becomes the
@@ -282,7 +304,7 @@ impl Webhook {
             && !request.dry_run
         {
             self.reader.count_read(namespace, from)?;
-            self.forming_clusters.prepare(&self.api.with_namespace(namespace), &cluster).await?;
+            self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster).await?;
         }
         Ok(plan)
     }

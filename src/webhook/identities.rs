@@ -53,7 +53,7 @@ const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl FormingClusters {
     /// To be called before a pod of the cluster is admitted. `api` has its namespace.
-    pub(crate) async fn prepare(&self, api: &ApiClient, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    pub(crate) async fn record_identity(&self, api: &ApiClient, cluster: &Cluster) -> Result<(), InjectionRefusal> {
         let is_formed = async { update(api, &cluster.name, Some(cluster::random_identity(cluster)?)).await };
         let is_formed = is_formed.await.map_err(|error| {
             let message = format!("the ids of the cluster cannot be recorded: {}", error_chain(&error));

@@ -192,43 +192,37 @@ impl RenewalState {
 
     /// The next action when no task follows immediately: continues an unfinished renewal, starts a due one, or waits.
     fn next_action(&mut self, policy: &RenewalPolicy, now: SystemTime) -> RenewalAction {
-        if let Some((task, until)) = self.running.take() {
-            let (time_limit, reason) = task.timeout();
-            let until = limit_wait(until, now, time_limit);
-            if now < until {
-                self.running = Some((task, until));
-                return RenewalAction::Wait { until };
-            }
-            let error = RenewalError::new(reason, format!("no result within {} s", time_limit.as_secs()));
-            if let Some(next) = self.schedule_retry(policy, task, error, now) {
-                return self.start_task(next, now);
-            }
+        if let Some(action) = self.check_running_task(policy, now) {
+            return action;
         }
-        let longest = RETRY_PERIOD.max(self.rollback_pause(now));
-        self.retry_at = self.retry_at.map(|at| limit_wait(at, now, longest));
-        self.truststore_at = self.truststore_at.map(|at| limit_wait(at, now, RETRY_PERIOD));
-        self.source_fetch_at = self.source_fetch_at.map(|at| limit_wait(at, now, MAX_INSTALL_DELAY));
+        self.limit_waits(now);
+
         let reached = |at: Option<SystemTime>| at.is_some_and(|at| at <= now);
         if reached(self.truststore_at) {
             self.truststore_at = None;
             let next = self.unverified_truststore.next_task(StoreRole::Truststore).filter(|_| !self.is_truststore_due);
             return self.start_task(next.unwrap_or(RenewalTask::Install(StoreRole::Truststore)), now);
         }
+
         // The installed leaf is verified before it is replaced: at the start the source may be reported as changed.
-        let is_untried = self.retry_at.is_none() && self.has_pending_leaf() && self.fetched.is_none();
-        if (self.order == RenewalOrderState::Given || reached(self.source_fetch_at)) && !is_untried {
+        let awaits_first_verification = self.retry_at.is_none() && self.has_pending_leaf() && self.fetched.is_none();
+        if (self.order == RenewalOrderState::Given || reached(self.source_fetch_at)) && !awaits_first_verification {
             return self.start_task(RenewalTask::Fetch, now);
         }
+
+        // An unfinished renewal continues after its pause.
         if self.retry_at.is_some_and(|at| now < at) {
             return self.wait_action(policy, now);
         }
         let next = if self.fetched.is_some() { Some(RenewalTask::CheckPeers) } else { self.next_leaf_task() };
-        if let Some(next) = next.filter(|_| !self.is_time_to_fetch(policy, now)) {
+        if let Some(next) = next.filter(|_| !self.should_fetch_again(policy, now)) {
             return self.start_task(next, now);
         }
         if next.is_some() || self.retry_at.is_some() || self.installed.is_none() {
             return self.start_task(RenewalTask::Fetch, now);
         }
+
+        // The ordinary renewal begins here.
         if self.is_due(policy, now) {
             if policy.issuance == LeafIssuance::OnRequest {
                 return self.start_task(RenewalTask::Fetch, now);
@@ -238,9 +232,32 @@ impl RenewalState {
         self.wait_action(policy, now)
     }
 
+    /// Waits for the task, or takes its timeout as a failure. `None` if nothing runs any more.
+    fn check_running_task(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalAction> {
+        let (task, until) = self.running.take()?;
+        let (time_limit, reason) = task.timeout();
+        let until = limit_wait(until, now, time_limit);
+        if now < until {
+            self.running = Some((task, until));
+            return Some(RenewalAction::Wait { until });
+        }
+
+        let error = RenewalError::new(reason, format!("no result within {} s", time_limit.as_secs()));
+        let next = self.schedule_retry(policy, task, error, now)?;
+        Some(self.start_task(next, now))
+    }
+
+    /// A clock that is set back must not prolong a wait.
+    fn limit_waits(&mut self, now: SystemTime) {
+        let longest = RETRY_PERIOD.max(self.rollback_pause(now));
+        self.retry_at = self.retry_at.map(|at| limit_wait(at, now, longest));
+        self.truststore_at = self.truststore_at.map(|at| limit_wait(at, now, RETRY_PERIOD));
+        self.source_fetch_at = self.source_fetch_at.map(|at| limit_wait(at, now, MAX_INSTALL_DELAY));
+    }
+
     /// Whether to fetch again because the fetched leaf expired while peers were not ready, or because the leaf became
     /// due before it was verified. That only at every second attempt, because the present leaf may still be loaded.
-    fn is_time_to_fetch(&self, policy: &RenewalPolicy, now: SystemTime) -> bool {
+    fn should_fetch_again(&self, policy: &RenewalPolicy, now: SystemTime) -> bool {
         let fetched = self.fetched.map(|(leaf, _)| leaf);
         let is_expired = fetched.is_some_and(|leaf| !leaf.validity.is_valid_at(now));
         let is_due = fetched.or(self.installed).is_some_and(|leaf| is_due(policy, leaf, now));

@@ -71,9 +71,15 @@ struct QuorumLoop {
     handover: HandoverLimit,
     voter_changes: VoterChanges,
     upgrade: UpgradeCheck,
-    kafka: ListenerState,
+    own_listener_state: ListenerState,
     ports: Vec<ListenerPort>,
     round: usize,
+}
+
+struct ObservedControllers {
+    observation: QuorumObservation,
+    /// Of this node's own controller in the observation.
+    own_index: Option<usize>,
 }
 
 /// Never returns. `prestop_calls` is notified by each preStop call.
@@ -84,7 +90,8 @@ pub(crate) async fn run(context: Rc<SidecarContext>, stop_check: Rc<RefCell<Stop
         heartbeat.record(Instant::now());
         state.refresh_config(&context).await;
 
-        state.observe_quorum(&context).await;
+        let controllers = state.observe_quorum(&context).await;
+        state.act_as_leader(&context, controllers).await;
         state.observe_broker(&context).await;
         state.observe_ports(&context).await;
         state.observe_partitions(&context).await;
@@ -101,7 +108,7 @@ impl QuorumLoop {
         Self {
             // Until the disk was read, nothing shows that the quorum is still forming.
             evaluator: QuorumEvaluator::new(NodeConfig {
-                formed: context.inputs.is_some(),
+                formed: !context.is_attached(),
                 ..controllers.node_config.clone()
             }),
             controllers,
@@ -115,7 +122,7 @@ impl QuorumLoop {
             handover: HandoverLimit::default(),
             voter_changes: VoterChanges::default(),
             upgrade: UpgradeCheck::default(),
-            kafka: ListenerState::Unknown,
+            own_listener_state: ListenerState::Unknown,
             ports: Vec::new(),
             round: 0,
         }
@@ -144,7 +151,7 @@ impl QuorumLoop {
             config.directory_id = directory_id.or(config.directory_id);
             // For an attached agent only a leader ends the forming. After a complete stop its node must be able to await
             // other pods as at the first start, because their addresses need not be names of a headless Service.
-            config.formed = self.controllers.node_config.formed || (has_records && context.inputs.is_some());
+            config.formed = self.controllers.node_config.formed || (has_records && !context.is_attached());
         }
         if self.disk_task.is_due(DISK_INTERVAL) {
             let log_dir = self.controllers.metadata_log_dir.clone();
@@ -181,14 +188,13 @@ impl QuorumLoop {
         if self.evaluator.quorum_obstacle.is_some() && is_open { PORT_CHECK_INTERVAL } else { OBSERVE_INTERVAL }
     }
 
-    /// Also returns the index of this node's own controller in the observation.
-    async fn query_controllers(&mut self) -> (QuorumObservation, Option<usize>) {
+    async fn query_controllers(&mut self) -> ObservedControllers {
         let config = &self.evaluator.config;
         let is_own = |node_id| config.roles.is_controller() && node_id == Some(config.node_id);
         if let Some(obstacle) = self.evaluator.access.as_ref().and_then(|access| access.controllers.as_ref()) {
             let observation = dial_controllers(self.controllers.controller_addresses(), obstacle, QUERY_TIMEOUT).await;
             let own_index = observation.controllers.iter().position(|controller| is_own(controller.node_id));
-            return (observation, own_index);
+            return ObservedControllers { observation, own_index };
         }
         let own_index = self.endpoints.controllers.iter().position(|controller| is_own(controller.node_id));
         let mut observation =
@@ -197,7 +203,7 @@ impl QuorumLoop {
             self.controller_observer.query_broker(&mut observation, broker, QUERY_TIMEOUT).await;
         }
         self.evaluator.leader_clock_behind = self.controller_observer.correct_fetch_times(&mut observation);
-        (observation, own_index)
+        ObservedControllers { observation, own_index }
     }
 
     /// Connects to the node's own listeners, if no response of Kafka shows whether it runs.
@@ -210,7 +216,7 @@ impl QuorumLoop {
                 .is_some_and(|quorum| quorum.awaits_pods || quorum.state == QuorumState::Forming);
         let has_obstacle = evaluator.quorum_obstacle.is_some() || evaluator.broker_obstacle().is_some();
         // An attached agent cannot tell which of the bootstrap servers is its own controller.
-        let is_unknown = evaluator.access.is_some() && self.kafka == ListenerState::Unknown;
+        let is_unknown = evaluator.access.is_some() && self.own_listener_state == ListenerState::Unknown;
         let needs_state = is_unknown && self.shutdown() != ShutdownPhase::NotAnnounced;
         if !may_await_pods && !has_obstacle && !needs_state {
             return self.ports.clear();
@@ -219,19 +225,19 @@ impl QuorumLoop {
         self.ports = check_ports(&context.channels.listeners, QUERY_TIMEOUT).await;
         if needs_state {
             let is_open = self.ports.iter().any(|port| port.error.is_none());
-            self.kafka = if is_open { ListenerState::Open } else { ListenerState::Closed };
+            self.own_listener_state = if is_open { ListenerState::Open } else { ListenerState::Closed };
         }
     }
 
-    async fn observe_quorum(&mut self, context: &Rc<SidecarContext>) {
-        let NodeConfig { node_id, roles, .. } = self.evaluator.config;
+    async fn observe_quorum(&mut self, context: &SidecarContext) -> ObservedControllers {
+        let roles = self.evaluator.config.roles;
 
         // The observations of the own listener are compared with the times of files, so they have the wall clock's time.
         let queried_at = SystemTime::now();
-        let (observation, own_index) = self.query_controllers().await;
+        let ObservedControllers { observation, own_index } = self.query_controllers().await;
         let own_listener = OwnListenerObservation::of_controller(&observation, own_index, queried_at);
         if roles.is_controller() {
-            self.kafka = own_listener.state;
+            self.own_listener_state = own_listener.state;
         }
         if !roles.is_broker() {
             context.state.own_listener.send_replace(Some(own_listener));
@@ -244,8 +250,13 @@ impl QuorumLoop {
         if let Some(info) = observation.controllers.iter().find_map(|one| one.response.leader_info()) {
             context.state.running_observers.send_replace(membership::fetching_controllers(info).collect());
         }
+        ObservedControllers { observation, own_index }
+    }
 
-        // Only the agent of the leader changes the voters, and checks for an unfinished upgrade.
+    /// Only the agent of the leader changes the voters, and checks for an unfinished upgrade.
+    async fn act_as_leader(&mut self, context: &Rc<SidecarContext>, observed: ObservedControllers) {
+        let ObservedControllers { observation, own_index } = observed;
+        let node_id = self.evaluator.config.node_id;
         let leader = own_index.and_then(|index| {
             let info = observation.controllers.get(index)?.response.leader_info()?;
             // At an outdated address of this pod, another node may respond, which has its own agent.
@@ -270,7 +281,7 @@ impl QuorumLoop {
 
         let own_listener = OwnListenerObservation { at: queried_at, state: observation.own_listener };
         if !roles.is_controller() {
-            self.kafka = own_listener.state;
+            self.own_listener_state = own_listener.state;
         }
         context.state.own_listener.send_replace(Some(own_listener));
         self.evaluator.record_broker(&observation);
@@ -289,7 +300,7 @@ impl QuorumLoop {
     fn advance_shutdown(&mut self, context: &SidecarContext) {
         self.stop_check.borrow_mut().record_round(&mut self.evaluator);
         let stop = self.stop_check.borrow().evaluate();
-        let peers = if context.inputs.is_some() {
+        let peers = if !context.is_attached() {
             let all_queried_at = self.stop_check.borrow().all_queried_at;
             QueriedPeers::Listed { all_queried_at, is_alone: self.controllers.nodes.len() <= 1 }
         } else {
@@ -308,7 +319,7 @@ impl QuorumLoop {
 
         let rank = self.controllers.nodes.iter().filter(|node| node.node_id < self.evaluator.config.node_id).count();
         let timeouts = context.shutdown_timeouts.staggered(&stop.blockers, rank);
-        let phase = phase.after_observation(may_stop, self.kafka, timeouts, steady_now());
+        let phase = phase.after_observation(may_stop, self.own_listener_state, timeouts, steady_now());
         self.enter_phase(&context.publisher, phase, &stop.blockers);
         self.handover.advance(context, &self.evaluator, phase);
     }

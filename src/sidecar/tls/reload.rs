@@ -86,9 +86,14 @@ impl RenewalExecutor {
         if self.context.engine_report.is_some() {
             // One connection has all engines of the node check their files. Until they have loaded them, handshakes
             // would only show the old leaf and cost CPU time.
-            let (first, deadline) = (checks.get(..1).unwrap_or_default(), Instant::now() + ENGINE_LOAD_TIMEOUT);
-            let _ = tokio::join!(reload::verify_once(first, deadline), self.wait_until_loaded(&bundle, deadline));
+            let first = checks.get(..1).unwrap_or_default();
+            let load_deadline = Instant::now() + ENGINE_LOAD_TIMEOUT;
+
+            // The errors do not matter, because both checks are repeated below.
+            let _ =
+                tokio::join!(reload::verify_once(first, load_deadline), self.wait_until_loaded(&bundle, load_deadline));
         }
+
         let reports = reload::verify_listeners(&checks, deadline).await;
         self.context.state.record_verification(self.name(), &bundle, &reports);
         let rejected = reports.iter().find(|report| matches!(report.verdict, ListenerVerdict::NewLeafBroken(_)));

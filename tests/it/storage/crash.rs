@@ -97,7 +97,7 @@ fn partial_format_of_kafkas_tool_is_completed() {
     write_file_with_mode(root.path().join("data-0/bootstrap.checkpoint.tmp"), b"half", 0o644);
     write_file_with_mode(root.path().join("data-1/meta.properties.tmp"), b"#\n#", 0o644);
     let plan = format_disk(&wanted);
-    assert!(plan.directories.iter().all(|directory| matches!(directory.outcome, LogDirOutcome::Formatted { .. })));
+    assert!(plan.directories.iter().all(|directory| matches!(directory.outcome, LogDirOutcome::ToFormat { .. })));
     // Kafka removes this file at its start; kraftlet deletes nothing.
     assert!(partition.join("00000000000000000000-0000000000-123456789.checkpoint.part").exists());
     assert!(make_plan(&wanted, &[], &mut TestDirectoryIds(9)).unwrap().steps.is_empty());

@@ -597,7 +597,7 @@ fn plan_for_empty_disk(
     match make_plan(wanted, answers, &mut TestDirectoryIds(0)) {
         Err(refusals) => (needs_query, refusals.iter().map(|one| one.reason().name()).collect(), None),
         Ok(plan) => match plan.directories[0].outcome {
-            LogDirOutcome::Formatted { directory_type: kind, .. } => {
+            LogDirOutcome::ToFormat { directory_type: kind, .. } => {
                 (needs_query, plan.notes.iter().map(|note| note.reason.name()).collect(), Some(kind))
             }
             LogDirOutcome::Kept { .. } | LogDirOutcome::Skipped => (needs_query, vec![], None),
