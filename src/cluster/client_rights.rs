@@ -123,9 +123,7 @@ fn check_principal(principal: &str) -> Result<(), String> {
     if is_plain(kind) && is_plain(name) && !kind.contains('=') && !is_misspelt && principal.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
-    Err(format!(
-        "principal {principal:?}; want one such as User:CN=shop, or User:billing for a login, of at most 249 bytes"
-    ))
+    Err(format!("principal {principal:?}; want one such as User:billing or User:CN=shop, of at most 249 bytes"))
 }
 
 fn check_pattern(kind: RightKind, pattern: &str) -> Result<(), String> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::dynamic_configs::{in_smallest_unit, keys_in_all_units};
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
-use crate::cluster::property_line::PropertyLine;
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::kafka;
 use crate::kafka::KafkaVersion;
 use crate::pki::Fingerprint;
@@ -28,6 +28,8 @@ pub type LiveValues = BTreeMap<&'static str, LiveValue>;
 pub enum LiveValue {
     /// A duration is in milliseconds.
     Text(String),
+    /// kraftlet's default, which follows the number of brokers. Its change is no commit of this key.
+    Derived(String),
     /// No line has the key.
     Default,
     /// The line refers to a config provider, which Kafka has resolved at its start.
@@ -47,6 +49,15 @@ const EXCLUDED_KEYS: [&str; 5] = [
 const OF_CONTROLLERS: [&str; 4] =
     ["max.connection", "num.io.threads", "num.network.threads", "unclean.leader.election.enable"];
 
+impl LiveValue {
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Derived(text) | Self::OfFile(text) => Some(text),
+            Self::Default => None,
+        }
+    }
+}
+
 impl WantedProperties {
     /// `running` and `started_with` are the settings and the lines of Kafka's start.
     pub fn new(
@@ -60,7 +71,7 @@ impl WantedProperties {
         let mut has_current_file = true;
         for key in live_keys(running.kafka_version, roles).filter(|key| is_used(key, roles)) {
             let value = live_value(key, &lines);
-            let is_in_file = value == live_value(key, started_with);
+            let is_in_file = value.text() == live_value(key, started_with).text();
             has_current_file &= is_in_file;
             if is_in_file || !matches!(value, LiveValue::OfFile(_)) {
                 live.insert(key, value);
@@ -106,6 +117,7 @@ fn live_value(key: &str, lines: &[PropertyLine]) -> LiveValue {
     match keys_in_all_units(key).iter().find_map(|key| lines.iter().find(|line| line.key == *key)) {
         None => LiveValue::Default,
         Some(line) if line.value.contains("${") => LiveValue::OfFile(line.value.clone()),
+        Some(line) if line.origin == PropertyOrigin::Default => LiveValue::Derived(line.value.clone()),
         Some(line) => LiveValue::Text(in_smallest_unit(&line.key, &line.value)),
     }
 }
@@ -113,7 +125,6 @@ fn live_value(key: &str, lines: &[PropertyLine]) -> LiveValue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::property_line::PropertyOrigin;
 
     #[test]
     fn smallest_unit_wins() {
@@ -124,7 +135,7 @@ mod tests {
             (&[("hours", "2"), ("ms", "5 ")], "5"),
         ] {
             let lines = lines.iter().map(|(unit, value)| {
-                PropertyLine::new(format!("log.retention.{unit}"), *value, PropertyOrigin::Default)
+                PropertyLine::new(format!("log.retention.{unit}"), *value, PropertyOrigin::Settings("all"))
             });
             assert_eq!(live_value("log.retention.ms", &Vec::from_iter(lines)), LiveValue::Text(want.to_owned()));
         }

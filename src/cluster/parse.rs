@@ -282,6 +282,7 @@ mod tests {
         ("clients: {allow: [{consume: [", "a,", "]}]}", "clients.allow[0].consume", 1000),
         ("clients: {allow: [{groups: [", "a,", "]}]}", "clients.allow[0].groups", 1000),
         ("clients: {allow: [{transactionalIds: [", "a,", "]}]}", "clients.allow[0].transactionalIds", 1000),
+        ("clients: {allow: [{manage: [", "a,", "]}]}", "clients.allow[0].manage", 1000),
         ("storage: {logDirs: [", "/a,", "]}", "storage.logDirs", 64),
         ("storage: {formatEmptyDiskOf: [", "a,", "]}", "storage.formatEmptyDiskOf", 1000),
         ("certificates: {", "a#: {lifetime: 1s},", "}", "certificates", 64),

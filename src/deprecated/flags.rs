@@ -23,6 +23,6 @@ pub struct ElectionFlags {
     #[arg(long = "no-elections")]
     _no_elections: bool,
     /// Has no effect: a restart gives no orders to the agents
-    #[arg(long = "orders-port", value_name = "PORT")]
-    _orders_port: Option<u16>,
+    #[arg(long = "orders-port", value_name = "PORT", default_value = "9641")]
+    _orders_port: u16,
 }

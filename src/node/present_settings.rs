@@ -2,6 +2,7 @@
 //!
 //! The kubelet updates the mounted ConfigMap up to two minutes after a change. Until then, the sidecar keeps a copy from the
 //! API server in the run folder. It is a file, so that a restarted sidecar does not return to the older settings.
+//! It begins with the hash of the mounted settings that it replaces.
 //!
 //! This file does I/O.
 
@@ -9,6 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::base::disk::DiskStep;
+use crate::base::{HasReason, ReportedError, disk, error_chain};
 use crate::cluster::Cluster;
 use crate::node::inputs;
 use crate::pki::Fingerprint;
@@ -30,7 +33,7 @@ struct ParsedSettings {
     cluster: Result<Cluster, String>,
 }
 
-/// Longer than the kubelet needs. After this time without the API server, the mount is at least as new as the copy.
+/// Longer than the kubelet needs. Before that time, a changed mount may have a commit between the former one and the copy.
 const COPY_LIFETIME: Duration = Duration::from_mins(3);
 
 impl PresentSettings {
@@ -40,19 +43,38 @@ impl PresentSettings {
 
     /// Every pod can read the error in the status, so it has no line of the settings.
     pub fn read(&mut self) -> Result<Cluster, String> {
-        let written_at = fs::metadata(&self.copy).and_then(|metadata| metadata.modified());
-        let is_recent = written_at.is_ok_and(|at| at.elapsed().unwrap_or_default() < COPY_LIFETIME);
-        let bytes = match cluster::read_no_follow(&self.copy) {
-            Ok(bytes) if is_recent && !bytes.is_empty() => bytes,
-            Ok(_) | Err(_) => inputs::read_settings_file(&self.mounted).map_err(|error| error.message())?,
-        };
+        let mounted = inputs::read_settings_file(&self.mounted).map_err(|error| error.message())?;
+        let copy = cluster::read_no_follow(&self.copy).unwrap_or_default();
+        let bytes = self.newer_than(&mounted, &copy).unwrap_or(&mounted);
 
         let identity = cluster::read_file(&state::identity_file(&self.mounted)).ok();
-        let hashes = [Some(Fingerprint::of(&bytes)), identity.map(|bytes| Fingerprint::of(&bytes))];
+        let hashes = [Some(Fingerprint::of(bytes)), identity.map(|bytes| Fingerprint::of(&bytes))];
         self.last.take_if(|last| last.hashes != hashes);
         let parsed = self
             .last
-            .get_or_insert_with(|| ParsedSettings { hashes, cluster: inputs::parse_for_status(&self.mounted, &bytes) });
+            .get_or_insert_with(|| ParsedSettings { hashes, cluster: inputs::parse_for_status(&self.mounted, bytes) });
         parsed.cluster.clone()
     }
+
+    /// Takes what the API server has now. Returns whether that differs from the mount.
+    pub fn write_copy(&self, stored: Option<&str>) -> Result<bool, ReportedError> {
+        let mounted = cluster::read_file(&self.mounted)?;
+        let newer = stored.filter(|text| text.as_bytes() != mounted.as_slice());
+        let content = newer.map(|text| copy_head(&mounted) + text).unwrap_or_default();
+
+        let written = disk::apply(&[DiskStep::replace(&self.copy, content, 0o600)]);
+        written.map_err(|error| ReportedError::retryable(error.reason(), error_chain(&error)))?;
+        Ok(newer.is_some())
+    }
+
+    fn newer_than<'a>(&self, mounted: &[u8], copy: &'a [u8]) -> Option<&'a [u8]> {
+        let head = copy_head(mounted);
+        let (replaced, text) = copy.split_at_checked(head.len())?;
+        let age = fs::metadata(&self.copy).ok()?.modified().ok()?.elapsed().unwrap_or_default();
+        (replaced == head.as_bytes() || age < COPY_LIFETIME).then_some(text)
+    }
+}
+
+fn copy_head(mounted: &[u8]) -> String {
+    format!("# format 1, in place of {}\n", Fingerprint::of(mounted))
 }

@@ -395,18 +395,21 @@ mod tests {
     }
 
     #[test]
-    fn copy_of_the_api_server_counts_until_it_is_old() {
+    fn copy_of_the_api_server_counts_until_the_mount_is_newer() {
         let folder = tempfile::tempdir().unwrap();
         let pool = |replicas| format!("{{statefulSet: kafka, roles: [broker, controller], replicas: {replicas}}}");
         let args = input_args(folder.path(), "kafka-0", &settings_text(&pool(3), ""));
         let mut settings = PresentSettings::new(&args.settings, folder.path());
         assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 3);
 
-        std::fs::write(&settings.copy, settings_text(&pool(5), "")).unwrap();
+        assert!(settings.write_copy(Some(&settings_text(&pool(5), ""))).unwrap());
         assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 5);
 
         let long_ago = SystemTime::now() - Duration::from_mins(4);
         std::fs::File::open(&settings.copy).unwrap().set_modified(long_ago).unwrap();
-        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 3);
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 5);
+
+        std::fs::write(&args.settings, settings_text(&pool(7), "")).unwrap();
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 7);
     }
 }

@@ -14,9 +14,7 @@ use serde::de::IgnoredAny;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::base::disk::DiskStep;
-use crate::base::{HasReason, ReportedError, disk, error_chain};
-use crate::cluster;
+use crate::base::{HasReason, ReportedError, error_chain};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CONFIG_MAP_VARIABLE, SETTINGS_KEY};
 use crate::node::PresentSettings;
 use crate::state::ConfigMapData;
@@ -63,10 +61,7 @@ async fn copy_and_watch(name: &str, settings: &PresentSettings, changes: &Notify
     let selector = format!("metadata.name={name}");
     let (text, version) = read_settings(&api, &selector).await.map_err(reported)?;
 
-    let mounted = cluster::read_file(&settings.mounted)?;
-    let newer = text.filter(|text| text.as_bytes() != mounted.as_slice());
-    let longest_wait = if newer.is_some() { COPY_INTERVAL } else { Duration::MAX };
-    disk::apply(&[DiskStep::replace(&settings.copy, newer.unwrap_or_default(), 0o600)]).map_err(reported)?;
+    let longest_wait = if settings.write_copy(text.as_deref())? { COPY_INTERVAL } else { Duration::MAX };
     changes.notify_one();
 
     timeout(longest_wait, wait_for_change(&api, &selector, &version)).await.unwrap_or(Ok(())).map_err(reported)

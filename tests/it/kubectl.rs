@@ -264,8 +264,6 @@ fn restart_evicts_one_pod_after_the_other() {
         "events-1: ready again after ",
         "events-0: evicted",
         "events-0: ready again after ",
-        "events-0: elected",
-        "events-1: elected",
         "2 pods of events restarted in ",
     ];
     assert!(
@@ -487,7 +485,7 @@ fn restart_waits_for_the_disruption_budget() {
     assert_eq!(printed, format!("events-1 cannot stop yet: the API server rejected the request: {why}\n"));
     let want = format!(
         "error: timeout after 1s: events-1 cannot stop yet: the API server rejected the request: {why} [RestartTimedOut]\n\
-         try: kubectl kraftlet restart --namespace prod --cluster events --orders-port 9741 \
+         try: kubectl kraftlet restart --namespace prod --cluster events \
          --created-until 2026-11-23T18:08:54Z  # continues this restart\n"
     );
     assert_eq!(failed, want);

@@ -320,6 +320,7 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
 
     for (old, new, want) in [
         (open, &with_right("'*'"), "locks out all clients"),
+        (open, &String::new(), "locks out all clients"),
         (&with_right("a*"), &with_right("a*, b"), "the topic \"b\""),
         (&without_certificates, &anonymous, "whoever reaches listener CLIENT"),
         ("superUsers: ['User:ANONYMOUS']", &anonymous, "whoever reaches listener CLIENT"),

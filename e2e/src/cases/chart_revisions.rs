@@ -28,9 +28,9 @@ const POOLS: &str = "pools: [{name: c, roles: [controller], nodeIds: {first: 100
 const RELEASED: &[(&str, [&str; 2])] = &[
     ("", ["ff8dbf2475f6", "1fd22d2bdc69"]),
     (
-        "settings: {properties: {broker: {min.insync.replicas: 1}}, membership: {brokers: manual}, metadataVersion: '4.3', \
+        "settings: {properties: {broker: {num.partitions: 2}}, membership: {brokers: manual}, metadataVersion: '4.3', \
          storage: {logDirs: [/var/lib/kafka/data/a], formatEmptyDiskOf: [events-b-0]}}",
-        ["1facb4ec556d", "b66dc78f3099"],
+        ["1facb4ec556d", "8445b95efb36"],
     ),
 ];
 
@@ -38,7 +38,7 @@ const RELEASED: &[(&str, [&str; 2])] = &[
 const CHANGES: &[(&str, Option<&str>)] = &[
     // A running node learns of new voters from the metadata log.
     ("replicas: 5", Some("controller.quorum.bootstrap.servers")),
-    // A controller needs its value only when it first enables eligible leader replicas, which `upgrade` checks.
+    // The agents apply it.
     ("settings: {properties: {broker: {min.insync.replicas: 1}}}", Some("min.insync.replicas")),
     ("replicas: 2", None),
     ("settings: {properties: {all: {num.partitions: 2}}}", None),

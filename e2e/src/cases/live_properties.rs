@@ -46,7 +46,7 @@ fn combined(context: &CaseContext<'_>, release: &str) -> Result<()> {
     expect_reasons(context, &live.cluster, &[], &["RestartPending", "PropertyOverridden", "MinIsrOverridden"])?;
 
     newer_intent_wins(&live)?;
-    if release.starts_with('4') { min_isr_waits_for_all_brokers(&mut live) } else { Ok(()) }
+    min_isr_waits_for_all_brokers(&mut live)
 }
 
 fn newer_intent_wins(live: &LiveCluster<'_>) -> Result<()> {
@@ -69,7 +69,7 @@ fn newer_intent_wins(live: &LiveCluster<'_>) -> Result<()> {
 
 fn min_isr_waits_for_all_brokers(live: &mut LiveCluster<'_>) -> Result<()> {
     live.cluster.stop_pod("demo-2")?;
-    live.commit("all: {log.retention.hours: 300, min.insync.replicas: 1}")?;
+    live.commit("all: {log.retention.hours: 300, min.insync.replicas: 3}")?;
     let first = live.cluster.node("demo-0")?;
     let message = live.context.eventually("the change waits for the stopped broker", || {
         let message = expect_condition(live.context, first, "PropertyNotApplied")?;
@@ -78,57 +78,64 @@ fn min_isr_waits_for_all_brokers(live: &mut LiveCluster<'_>) -> Result<()> {
     live.expect(first, "min.insync.replicas", "2")?;
 
     run_printed_command(live.context, &live.cluster, &message)?;
-    live.expect(first, "min.insync.replicas", "1")?;
+    live.expect(first, "min.insync.replicas", "3")?;
     expect_no_condition(live.context, first, "PropertyNotApplied")
 }
 
 fn dedicated(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let mut live = LiveCluster::start(context, release, SmallLayout::Dedicated(1), 1)?;
     live.commit(
-        "broker: {num.io.threads: 40, log.cleaner.min.cleanable.ratio: '0.40'}, controller: {num.io.threads: 3}",
+        "broker: {num.io.threads: 16, log.cleaner.min.cleanable.ratio: '0.40'}, controller: {num.io.threads: 5}",
     )?;
-    live.expect_on_brokers("num.io.threads", "40")?;
+    live.expect_on_brokers("num.io.threads", "16")?;
     live.expect_on_brokers(RETENTION, "604800000")?;
     let controller = live.cluster.node("demo-0")?;
     if release.starts_with('3') {
         live.expect_pending_restart(controller, r#"["num.io.threads"]"#)?;
         live.expect_status("restart --only-pending")?;
     } else {
-        live.expect(controller, "num.io.threads", "3")?;
+        live.expect(controller, "num.io.threads", "5")?;
         live.expect_status("in force")?;
     }
 
     // Only the container restarts, so its file still has the first settings.
     live.cluster.node_mut("broker-0")?.kafka.stop()?;
     live.cluster.start_kafka("broker-0")?;
-    live.expect_on_brokers("num.io.threads", "40")?;
+    live.expect_on_brokers("num.io.threads", "16")?;
     live.expect_on_brokers(RETENTION, "604800000")?;
 
     refused_value_holds_back_no_other(&live)?;
     commit_during_stop(&mut live)
 }
 
+/// The committed size is below the local one, which a person has set.
 fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
     let broker = live.cluster.first_broker()?;
-    live.commit("broker: {num.io.threads: 40, log.cleaner.threads: 0, log.retention.minutes: 90}")?;
-    live.expect_on_brokers(RETENTION, "5400000")?;
+    set_dynamic(broker, 9091, "log.local.retention.bytes", "2000000")?;
+    live.commit("broker: {num.io.threads: 4, log.retention.bytes: 1000000, log.retention.minutes: 90}")?;
+    live.expect(broker, RETENTION, "5400000")?;
+    live.expect(broker, "num.io.threads", "4")?;
     let message = expect_condition(live.context, broker, "PropertyNotApplied")?;
     live.context.verify(
         "the condition has the key and the remedy",
-        message.contains("log.cleaner.threads") && message.contains("--only-pending"),
+        message.starts_with("log.retention.bytes") && message.contains("Correct the value"),
     )?;
-    live.expect_pending_restart(broker, "log.cleaner.threads")
+
+    live.commit("broker: {num.io.threads: 40, log.retention.bytes: 1000000, log.local.retention.bytes: 500000}")?;
+    live.expect(broker, "log.retention.bytes", "1000000")?;
+    live.expect(broker, "num.io.threads", "16")?;
+    live.expect_pending_restart(broker, "num.io.threads")
 }
 
 fn commit_during_stop(live: &mut LiveCluster<'_>) -> Result<()> {
     live.cluster.stop_pod("broker-0")?;
     live.cluster.stop_pod("demo-0")?;
-    live.commit("broker: {log.cleaner.threads: 0, log.retention.ms: 7000000}")?;
+    live.commit("broker: {num.io.threads: 40, log.retention.ms: 7000000}")?;
     live.cluster.start_pod("demo-0")?;
     live.cluster.start_pod("broker-0")?;
 
     live.expect_on_brokers(RETENTION, "7000000")?;
-    live.expect_on_brokers("log.cleaner.threads", "0")?;
+    live.expect_on_brokers("num.io.threads", "40")?;
     live.context.eventually("the broker has no dynamic config left", || {
         let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
         wait::holds(!configs.contains("DYNAMIC_BROKER_CONFIG"), || configs)

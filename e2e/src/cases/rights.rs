@@ -67,7 +67,7 @@ fn one_node(context: &CaseContext<'_>, release: &str) -> Result<()> {
 fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     run_tools(context, cluster, "kafka acls --add --deny-principal 'User:*' --operation Write --topic orders")?;
     allow(cluster, "{principal: 'User:oracle', produce: [orders]}")?;
-    expect_status(context, cluster, "pending: an ACL with DENY defeats a right of clients.allow[0]")?;
+    expect_status(context, cluster, "not all in force: an ACL with DENY defeats a right of clients.allow[0]")?;
 
     run_tools(
         context,
@@ -95,7 +95,7 @@ fn expect_status(context: &CaseContext<'_>, cluster: &TestCluster, want: &str) -
 fn largest(context: &CaseContext<'_>) -> Result<()> {
     let mut cluster = start(context, "4.4.0", 1)?;
     let entries = (0..20).map(|entry| {
-        let topics = Vec::from_iter((0..1000).map(|topic| format!("topic-{entry:020}-{topic:020}"))).join(",");
+        let topics = Vec::from_iter((0..1000).map(|topic| format!("topic-{entry:02}{topic:03}"))).join(",");
         format!("{{principal: 'User:CN=app-{entry}', manage: [{topics}]}}")
     });
     let entries = Vec::from_iter(entries).join(", ");

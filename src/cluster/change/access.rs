@@ -19,8 +19,16 @@ pub(super) fn other_clients(update: SettingsUpdate<'_>) -> Vec<Finding> {
 }
 
 fn closed_or_opened(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
-    let was_open = before.authorizer == Authorizer::None || is_open_without_acls(before, &broker_lines(before));
-    if !was_open || !is_open_without_acls(now, &broker_lines(now)) {
+    let was_open = is_open_without_acls(before, &broker_lines(before));
+    let is_open = is_open_without_acls(now, &broker_lines(now));
+    if was_open && !is_open && now.authorizer != Authorizer::None {
+        let message = format!(
+            "properties: the end of {ALLOW_EVERYONE_KEY} locks out all clients without a right. Check that each client has \
+             an entry in clients.allow or an ACL"
+        );
+        return Some(Finding::refusal(Reason::OtherClientsAffected, message));
+    }
+    if !is_open || !(was_open || before.authorizer == Authorizer::None) {
         return None;
     }
 

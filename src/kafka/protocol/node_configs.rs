@@ -51,7 +51,10 @@ mod tests {
         let synonyms = [(2, Some("1")), (3, None), (4, Some("3")), (5, Some("4"))].map(|(source, value)| {
             DescribeConfigsSynonym::default().with_name(text("a")).with_value(value.map(text)).with_source(source)
         });
-        let config = DescribeConfigsResourceResult::default().with_name(text("a")).with_synonyms(synonyms.to_vec());
+        let config = DescribeConfigsResourceResult::default()
+            .with_name(text("a"))
+            .with_value(Some("1".into()))
+            .with_synonyms(synonyms.to_vec());
         let result = DescribeConfigsResult::default().with_error_code(error_code).with_configs(vec![config]);
         let mut bytes = Vec::new();
         DescribeConfigsResponse::default().with_results(vec![result]).encode(&mut bytes, 4).unwrap();

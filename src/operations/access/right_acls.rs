@@ -54,7 +54,8 @@ pub(super) fn acls_of(right: &ClientRight) -> impl Iterator<Item = Acl<'_>> {
 /// Whether a DENY leaves nothing of `allowed`. A narrower one is an intended exception, and so is one of Create.
 pub(super) fn defeats(denial: Acl<'_>, allowed: Acl<'_>) -> bool {
     let has_principal = denial.principal == allowed.principal || denial.principal == "User:*";
-    let has_operation = denial.operation == allowed.operation || denial.operation == AclOperation::ALL;
+    // Clients describe a topic or a group before they use it.
+    let has_operation = [allowed.operation, AclOperation::DESCRIBE, AclOperation::ALL].contains(&denial.operation);
     let has_names = if denial.resource.is_prefix {
         allowed.resource.name.starts_with(denial.resource.name)
     } else {

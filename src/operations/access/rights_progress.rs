@@ -17,24 +17,23 @@ pub(crate) fn rights_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> Opti
         return None;
     }
 
-    let confirmed =
-        reports.iter().map(|(_, rights)| rights).find(|rights| rights.revision == revision && rights.in_force);
+    let present = Vec::from_iter(reports.iter().map(|(_, rights)| rights).filter(|rights| rights.revision == revision));
     let mut conditions = snapshots.iter().flat_map(|snapshot| &snapshot.conditions);
     let state = if stored.authorizer == Authorizer::None {
         "without effect, because the settings have authorizer: none".to_owned()
-    } else if confirmed.is_some() {
+    } else if present.iter().any(|rights| rights.in_force) {
         let ineffective = cluster::ineffective_right(stored, &cluster::broker_lines(stored));
         ineffective.map_or("in force".to_owned(), |cause| format!("granted, but {cause}"))
     } else if let Some(pod) = behind.first() {
         format!("pending: {pod} has earlier settings, and gets the present ones within two minutes")
     } else if let Some(condition) = conditions.find(|condition| condition.reason == Reason::RightsNotInForce) {
-        format!("pending: {}", condition.message)
+        format!("not all in force: {}", condition.message)
     } else {
         "pending: the agent of the leader has not confirmed them".to_owned()
     };
 
     let mut lines = format!("clients.allow: {}, {state}\n", pluralize(count, "right"));
-    if let Some(entries) = confirmed.and_then(|rights| rights.taken_over.as_ref()) {
+    if let Some(entries) = present.iter().find_map(|rights| rights.taken_over.as_ref()) {
         lines += &format!(
             "{entries}: ACLs that were made by hand are taken over, and a revert deletes them; to give them back, set keepAcls\n"
         );

@@ -42,10 +42,16 @@ pub(crate) async fn run_round(
 
     let approved = approved_changes(context, &plan.cluster, &mut outcome.obstacles).await;
     outcome.write(context, own, ConfigResource::Cluster, &approved).await;
-    outcome.write(context, own, ConfigResource::Node(node_id), &plan.node).await;
 
-    for key in &plan.needing_restart {
-        outcome.obstacles.push(format!("{key} has no default that Kafka could return to while it runs; {RESTART}"));
+    let mut of_node = plan.node.clone();
+    if let Some(obstacle) = min_isr_obstacle(context, plan).await {
+        of_node.retain(|change| change.key != MIN_INSYNC_REPLICAS);
+        outcome.obstacles.push(obstacle);
+    }
+    outcome.write(context, own, ConfigResource::Node(node_id), &of_node).await;
+
+    for (key, cause) in &plan.needing_restart {
+        outcome.obstacles.push(format!("{key} {cause} while Kafka runs; {RESTART}"));
     }
     for (key, source) in &plan.unapplied {
         let command = config_tool(context).delete(node_id, *source, key);
@@ -152,6 +158,17 @@ async fn approved_changes(
         }
     }
     approved
+}
+
+/// Without eligible leader replicas, each broker has its own value. A higher one could end writes while a broker is away.
+async fn min_isr_obstacle(context: &SidecarContext, plan: &PropertyPlan) -> Option<String> {
+    let value = plan.higher_min_isr?;
+    let reports = peer_snapshots(context, &context.controllers().node_config.brokers, broker_report).await;
+    let lagging = reports.iter().find(|broker| !broker.is_in_sync)?.node_id;
+    let command = config_tool(context).set_for_cluster(MIN_INSYNC_REPLICAS, value);
+    Some(format!(
+        "{MIN_INSYNC_REPLICAS} is not raised yet: broker {lagging} is not known to be in sync. Wait, or run in Kafka's container: {command}"
+    ))
 }
 
 /// Without a value of the cluster, each agent sets that of its own node.

@@ -60,14 +60,13 @@ impl ValueNote {
 pub(super) fn intent(wanted: &LiveValue) -> String {
     match wanted {
         LiveValue::Text(text) | LiveValue::OfFile(text) => hash(text),
-        LiveValue::Default => "default".to_owned(),
+        LiveValue::Default | LiveValue::Derived(_) => "default".to_owned(),
     }
 }
 
-/// The intents of the keys that have a line, for the status.
+/// A hash of the value of each key that has a line, for the status.
 pub fn intents(wanted: &LiveValues) -> BTreeMap<String, String> {
-    let with_line = wanted.iter().filter(|(_, value)| **value != LiveValue::Default);
-    with_line.map(|(key, value)| ((*key).to_owned(), intent(value))).collect()
+    wanted.iter().filter_map(|(key, value)| Some(((*key).to_owned(), hash(value.text()?)))).collect()
 }
 
 fn hash(text: &str) -> String {

@@ -38,7 +38,7 @@ impl<'a> ObservedKey<'a> {
     /// `None` for a key that has neither a line nor a default.
     pub(super) fn resolve<'b>(&'b self, wanted: &'b LiveValue) -> Option<&'b str> {
         match wanted {
-            LiveValue::Text(text) => Some(text),
+            LiveValue::Text(text) | LiveValue::Derived(text) => Some(text),
             LiveValue::Default => self.default.as_deref(),
             LiveValue::OfFile(_) => self.at_start.as_deref(),
         }
@@ -48,16 +48,30 @@ impl<'a> ObservedKey<'a> {
         self.node.value.or(self.cluster.value)
     }
 
+    pub(super) fn present(&self) -> Option<&str> {
+        self.dynamic().or(self.at_start.as_deref())
+    }
+
     /// Whether Kafka stores a value that the node has not applied.
     pub(super) fn is_unapplied(&self) -> bool {
         self.dynamic().is_some() && !is_same(self.dynamic(), self.in_use)
     }
 
-    /// The value nearest to `goal` that the node accepts now. A thread pool can at most double or halve in one change
-    /// (`DynamicThreadPool.validateReconfiguration`).
+    /// The value nearest to `goal` that the node accepts now.
     pub(super) fn step_to(&self, goal: &str) -> String {
+        self.nearest(self.in_use, goal)
+    }
+
+    /// The nearest one that it also accepts when its container restarts with the same file. With another one, it would apply
+    /// none of its dynamic configs then, and an outdated retention could delete records.
+    pub(super) fn without_restart(&self, goal: &str) -> String {
+        self.nearest(self.at_start.as_deref(), goal)
+    }
+
+    /// A thread pool can at most double or halve in one change (`DynamicThreadPool.validateReconfiguration`).
+    fn nearest(&self, from: Option<&str>, goal: &str) -> String {
         let is_pool_size = self.key.contains("thread") || self.key == "num.replica.fetchers";
-        match (self.in_use.map(str::parse::<u32>), goal.parse::<u32>()) {
+        match (from.map(str::parse::<u32>), goal.parse::<u32>()) {
             (Some(Ok(size @ 1..)), Ok(goal)) if is_pool_size => {
                 goal.clamp(size / 2, size.saturating_mul(2)).to_string()
             }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, LiveValues, ProcessRoles};
+use crate::cluster::{LiveValue, LiveValues, ProcessRoles, is_same_value};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::note;
 use crate::operations::properties::note::{NOTE_PREFIX, ValueAuthor, ValueNote};
@@ -28,8 +28,10 @@ pub struct PropertyPlan {
     managed: Vec<&'static str>,
     /// Whether one of these could be deleted or be hiding a value of the cluster.
     has_own_value: bool,
-    /// Keys that the settings have lost. They have no default that could override the file.
-    pub needing_restart: Vec<&'static str>,
+    /// Each key with the cause.
+    pub needing_restart: Vec<(&'static str, &'static str)>,
+    /// The new `min.insync.replicas`, if `node` raises it.
+    pub higher_min_isr: Option<u32>,
     /// The dynamic configs that the node has not applied.
     pub unapplied: Vec<(&'static str, ConfigSource)>,
 }
@@ -90,6 +92,11 @@ impl PropertyPlanner {
         let node_author = self.of_node.entry(key).or_default().next_author(&observed.node, &intent);
         let mut cluster_author = self.of_cluster.entry(key).or_default().next_author(&observed.cluster, &intent);
 
+        // Kafka has copied this value from the file at its first start.
+        if key == MIN_INSYNC_REPLICAS && is_same(observed.cluster.value, wanted.text()) {
+            cluster_author = ValueAuthor::Agent;
+        }
+
         // The settings of the brokers decide about a value of the cluster. For a dedicated controller, it is an override.
         if roles.is_broker() {
             plan.cluster.extend(cluster_change(observed, wanted, cluster_author));
@@ -109,24 +116,39 @@ impl PropertyPlanner {
         plan.node.extend(KeyChange::new(key, &observed.node, node_value.as_deref(), node_author, &intent));
 
         let is_by_hand = node_author == ValueAuthor::Person || cluster_author == ValueAuthor::Person;
-        if !is_by_hand && observed.dynamic().is_some() {
-            plan.managed.push(key);
-            plan.has_own_value |= observed.node.value.is_some() || key != MIN_INSYNC_REPLICAS;
+        if !is_by_hand {
+            plan.add_managed(observed, wanted);
         }
 
         // A person's value for a key without a line contradicts nothing.
-        let goal = observed.resolve(wanted);
         let is_free = is_by_hand && *wanted == LiveValue::Default;
-        if !is_free && !is_same(goal, observed.dynamic().or(observed.at_start.as_deref())) {
+        if !is_free && !is_same(observed.resolve(wanted), observed.present()) {
             plan.differing.push(key);
-        }
-        if !is_free && goal.is_none() && observed.at_start.is_some() {
-            plan.needing_restart.push(key);
         }
     }
 }
 
 impl PropertyPlan {
+    fn add_managed(&mut self, observed: &ObservedKey<'_>, wanted: &LiveValue) {
+        let key = observed.key;
+        if observed.dynamic().is_some() {
+            self.managed.push(key);
+            self.has_own_value |= observed.node.value.is_some() || key != MIN_INSYNC_REPLICAS;
+        }
+
+        match observed.resolve(wanted) {
+            None if observed.at_start.is_some() => self.needing_restart.push((key, "has no default to return to")),
+            Some(goal) if !is_same_value(&observed.without_restart(goal), goal) => {
+                self.needing_restart.push((key, "can only double or halve"));
+            }
+            Some(goal) if key == MIN_INSYNC_REPLICAS => {
+                let present = observed.present().and_then(|value| value.parse().ok());
+                self.higher_min_isr = goal.parse().ok().filter(|goal| Some(*goal) > present);
+            }
+            Some(_) | None => {}
+        }
+    }
+
     pub fn is_in_force(&self) -> bool {
         self.differing.is_empty()
     }
@@ -137,15 +159,17 @@ impl PropertyPlan {
     }
 }
 
-/// Leaves the dynamic configs that are overrides to report. Without a plan, only the notes show which those are.
+/// Leaves the dynamic configs that are overrides to report. For a key that no plan covers, the notes decide.
 pub(crate) fn remove_own_values(configs: &mut Vec<NodeConfig>, plan: Option<&PropertyPlan>) {
     let notes = Vec::from_iter(configs.extract_if(.., |config| config.key.starts_with(NOTE_PREFIX)));
-    configs.retain(|config| match plan {
-        Some(plan) => !plan.managed.contains(&config.key.as_str()),
-        None => notes
-            .iter()
-            .filter_map(|note| ValueNote::parse(&config.key, &note.key))
-            .all(|note| note.author == ValueAuthor::Person),
+    configs.retain(|config| {
+        let key = config.key.as_str();
+        let mut of_key = notes.iter().filter_map(|note| ValueNote::parse(key, &note.key));
+        match plan {
+            Some(plan) if plan.managed.contains(&key) => false,
+            Some(plan) if plan.differing.contains(&key) => true,
+            Some(_) | None => of_key.all(|note| note.author == ValueAuthor::Person),
+        }
     });
 }
 
@@ -197,8 +221,10 @@ impl KeyChange {
 
 /// A node never hides a value of the cluster, which is either a person's or from the newest settings.
 fn next_node_value(observed: &ObservedKey<'_>, wanted: &LiveValue) -> Option<String> {
-    let goal = observed.cluster.value.or(observed.resolve(wanted))?;
-    let next = observed.step_to(goal);
+    let next = match observed.cluster.value {
+        Some(value) => observed.step_to(value),
+        None => observed.step_to(&observed.without_restart(observed.resolve(wanted)?)),
+    };
     let without_own = observed.cluster.value.or(observed.at_start.as_deref());
     (!is_same(Some(&next), without_own)).then_some(next)
 }

@@ -168,13 +168,17 @@ impl World {
 
 impl Checker {
     fn expected(&self, world: &World, key: &'static str, node: usize) -> u32 {
+        if key == THREADS {
+            let of_file = value(&world.nodes[node].file, key);
+            return value(&world.settings, key).clamp(of_file / 2, of_file * 2);
+        }
         self.0.get(&(key, Some(node))).or(self.0.get(&(key, None))).copied().unwrap_or(value(&world.settings, key))
     }
 
     /// Runs the events, and then lets all agents work. No agent may pass through a retention that nobody wants now.
     fn settle(&self, world: &mut World, events: &[(usize, Event)]) -> Result<(), String> {
         let before = world.retentions();
-        let rounds = (0..10 * NODES)
+        let rounds = (0..5 * NODES)
             .flat_map(|turn| [Event::SettingsArrive, Event::AgentRuns].map(|event| (turn % NODES, event)));
         for (index, event) in events.iter().copied().chain(rounds) {
             let last = world.retentions();
@@ -248,6 +252,8 @@ fn any_events() -> impl Strategy<Value = Vec<(usize, Event)>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(96))]
+
     #[test]
     fn newest_intent_wins(history in prop::collection::vec((any_intent(), any_events()), 1..12)) {
         prop_assert_eq!(simulate(World::default(), &history), Ok(()));

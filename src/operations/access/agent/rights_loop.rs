@@ -174,7 +174,8 @@ fn report(context: &SidecarContext, result: RoundResult, has_had_rights: bool) -
     let reason = Reason::RightsNotInForce;
     let snapshot = context.publisher.latest();
     let known = snapshot.conditions.iter().find(|condition| condition.reason == reason);
-    let since = known.map_or_else(SystemTime::now, |condition| condition.since);
+    let pending = known.filter(|condition| condition.deadline <= condition.since + GRACE_PERIOD);
+    let since = pending.map_or_else(SystemTime::now, |condition| condition.since);
 
     let in_force = matches!(result, RoundResult::InForce);
     let (condition, pause) = match result {
