@@ -82,7 +82,8 @@ impl ClaimRetention {
     /// Why the nodes of a StatefulSet with [`Self::Delete`] cannot be stopped, and the command that changes its policy.
     /// `flags` are those of kubectl, each with a leading space.
     pub fn refusal_of_stop(name: &str, flags: &str) -> String {
-        let patch = r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
+        // YAML, because Helm 4 escapes the double quotes of JSON when it prints a refusal.
+        let patch = "spec: {persistentVolumeClaimRetentionPolicy: {whenScaled: Retain}}";
         format!(
             "StatefulSet {name} has whenScaled: Delete, so Kubernetes would delete the disks of the stopped nodes. To \
              keep them, first run `kubectl patch statefulset {name}{flags} -p '{patch}'`, and make the same change in \
