@@ -39,7 +39,7 @@ struct ConfigWatch {
     connection: Option<KafkaConnection>,
     /// From the last valid settings; `None` in attach mode.
     wanted: Option<Arc<WantedProperties>>,
-    /// When the settings have last changed, or the agent has last written a value.
+    /// When the settings have last changed, or a dynamic config.
     changed_at: Option<Instant>,
     planner: PropertyPlanner,
     /// `None` if the last iteration could not plan.
@@ -101,7 +101,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
 
 impl ConfigWatch {
     async fn observe_and_apply(&mut self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
-        self.plan = None;
+        let had_unapplied = self.plan.take().is_some_and(|plan| !plan.unapplied.is_empty());
         self.obstacles.clear();
         if let Err(cause) = self.read(context).await {
             let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
@@ -118,7 +118,9 @@ impl ConfigWatch {
             let plan = self.plan.insert(self.planner.plan(context.channels.roles, &wanted.live, &self.configs));
             let RoundOutcome { has_written, obstacles } = properties::run_round(context, connection, plan).await;
             self.obstacles = obstacles;
-            if has_written {
+
+            // The read may have come while Kafka was applying a person's value.
+            if has_written || (!plan.unapplied.is_empty() && !had_unapplied) {
                 self.changed_at = Some(Instant::now());
             }
         }
