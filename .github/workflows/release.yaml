@@ -15,10 +15,14 @@ jobs:
     with:
       options: --all
 
+  tutorial:
+    uses: ./.github/workflows/tutorial.yaml
+
   publish:
-    needs: test
+    needs: [test, tutorial]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # It compiles the release for four targets.
+    timeout-minutes: 150
     permissions:
       contents: write
       packages: write

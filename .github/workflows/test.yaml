@@ -20,7 +20,7 @@ concurrency:
 jobs:
   source:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7.0.1
       # Without a name, rustup installs the release and the components of rust-toolchain.toml.

@@ -15,27 +15,5 @@ jobs:
     with:
       options: --all --full-size
 
-  # The only test with kind, Docker and the real image of Kafka.
   tutorial:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v7.0.1
-      - uses: helm/kind-action@v1
-        with:
-          # The page creates the cluster.
-          install_only: true
-      - name: Run the commands of the page
-        run: |
-          awk '/^```/ { inside = /sh$/; next } inside' docs/getting-started.md > "$RUNNER_TEMP/tutorial.sh"
-          # The page repeats this command until all nodes are healthy.
-          sed -i 's/^kubectl kraftlet status.*/timeout 5m sh -c "until &; do :; done"/' "$RUNNER_TEMP/tutorial.sh"
-          bash -ex "$RUNNER_TEMP/tutorial.sh" | tee "$RUNNER_TEMP/output"
-          grep 'first order' "$RUNNER_TEMP/output"
-          grep 'events-2: LeafRenewed' "$RUNNER_TEMP/output"
-        # This adds pipefail.
-        shell: bash
-      - if: failure()
-        run: |
-          kubectl describe pods -n kafka
-          kubectl logs -n kafka -l app=events --all-containers --prefix --tail=100
+    uses: ./.github/workflows/tutorial.yaml
