@@ -54,7 +54,7 @@ fn newer_intent_wins(live: &LiveCluster<'_>) -> Result<()> {
     run_tools(live.context, &live.cluster, by_hand)?;
     live.expect_on_brokers(RETENTION, "5000000")?;
     let first = live.cluster.first_broker()?;
-    set_dynamic(first, 9091, RETENTION, "6000000")?;
+    run_tools(live.context, &live.cluster, "kafka configs --alter --broker 0 --add-config log.retention.ms=6000000")?;
     expect_condition(live.context, first, "PropertyOverridden")?;
 
     live.commit("all: {log.retention.hours: 200}")?;

@@ -1,7 +1,10 @@
 //! The note beside a dynamic config: who has set it, and what the settings wanted at that time.
 //!
-//! A note is a dynamic config too, so one request writes both, and both outlast pods and disks. Kafka hides the values of
-//! keys that it does not define. So the whole note is in its key: `kraftlet.v1.<key>.<agent|person>-<intent>-<value>`.
+//! A note is a dynamic config too, so one request writes both, and both outlast pods and disks.
+//!
+//! Kafka takes a key that it does not define for a password, and beside one, `kafka-configs` of Kafka 3 refuses every
+//! change (`ConfigCommand.alterConfig`). So a note is a limit for a listener that does not exist. The name of that listener
+//! has the whole note, without dots: `kraftlet_v1_<key>_<agent|person>-<intent>-<value>`.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +27,13 @@ pub(super) enum ValueAuthor {
 }
 
 /// It has the version of the format.
-pub(super) const NOTE_PREFIX: &str = "kraftlet.v1.";
+pub(super) const NOTE_PREFIX: &str = "listener.name.kraftlet_v1_";
+
+/// One of the few keys of a listener that Kafka also accepts for the whole cluster.
+const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
+
+/// The default of that key.
+pub(super) const NOTE_VALUE: &str = "2147483647";
 
 impl ValueNote {
     pub(super) fn new(author: ValueAuthor, intent: &str, value: &str) -> Self {
@@ -33,11 +42,12 @@ impl ValueNote {
 
     /// `None` unless `name` is that of a note about `key`.
     pub(super) fn parse(key: &str, name: &str) -> Option<Self> {
-        let (author, hashes) = name.strip_prefix(NOTE_PREFIX)?.strip_prefix(key)?.split_once('-')?;
+        let note = name.strip_prefix(NOTE_PREFIX)?.strip_suffix(NOTE_SUFFIX)?;
+        let (author, hashes) = note.strip_prefix(&key.replace('.', "_"))?.split_once('-')?;
         let (intent, value_hash) = hashes.split_once('-')?;
         let author = match author {
-            ".agent" => ValueAuthor::Agent,
-            ".person" => ValueAuthor::Person,
+            "_agent" => ValueAuthor::Agent,
+            "_person" => ValueAuthor::Person,
             _ => return None,
         };
         Some(Self { author, intent: intent.to_owned(), value_hash: value_hash.to_owned() })
@@ -48,7 +58,8 @@ impl ValueNote {
             ValueAuthor::Agent => "agent",
             ValueAuthor::Person => "person",
         };
-        format!("{NOTE_PREFIX}{key}.{author}-{}-{}", self.intent, self.value_hash)
+        let key = key.replace('.', "_");
+        format!("{NOTE_PREFIX}{key}_{author}-{}-{}{NOTE_SUFFIX}", self.intent, self.value_hash)
     }
 
     pub(super) fn is_about(&self, value: &str) -> bool {
@@ -79,7 +90,8 @@ mod tests {
 
     #[test]
     fn note_keeps_its_format() {
-        let stored = "kraftlet.v1.max.connections.per.ip.person-default-d4735e3a265e16ee";
+        let stored = "listener.name.kraftlet_v1_max_connections_per_ip_person-default-d4735e3a265e16ee\
+                      .max.connection.creation.rate";
         let note = ValueNote::new(ValueAuthor::Person, "default", "2");
         assert_eq!(note.name("max.connections.per.ip"), stored);
         assert_eq!(ValueNote::parse("max.connections.per.ip", stored), Some(note));

@@ -82,8 +82,8 @@ impl<'a> ObservedKey<'a> {
 
 impl<'a> DynamicValue<'a> {
     fn find(key: &str, source: ConfigSource, configs: &'a [NodeConfig]) -> Self {
-        let stored = configs.iter().filter(|config| config.synonyms.iter().any(|synonym| synonym.source == source));
-        let notes = stored.filter_map(|config| ValueNote::parse(key, &config.key)).collect();
+        let stored = configs.iter().flat_map(|config| &config.synonyms).filter(|synonym| synonym.source == source);
+        let notes = stored.filter_map(|synonym| ValueNote::parse(key, &synonym.key)).collect();
         Self { value: value_of(key, source, configs), notes }
     }
 }

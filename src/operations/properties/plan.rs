@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{LiveValue, LiveValues, ProcessRoles, is_same_value};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::note;
-use crate::operations::properties::note::{NOTE_PREFIX, ValueAuthor, ValueNote};
+use crate::operations::properties::note::{NOTE_PREFIX, NOTE_VALUE, ValueAuthor, ValueNote};
 use crate::operations::properties::observed::{DynamicValue, ObservedKey, is_same};
 
 /// Remembers the last observation, for the values that have no note in Kafka yet.
@@ -209,7 +209,7 @@ impl KeyChange {
             writes.insert(outdated.name(key), None);
         }
         if let Some(note) = note.filter(|note| !stored.notes.contains(note)) {
-            writes.insert(note.name(key), Some("true".to_owned()));
+            writes.insert(note.name(key), Some(NOTE_VALUE.to_owned()));
         }
         (!writes.is_empty()).then_some(Self { key, writes })
     }

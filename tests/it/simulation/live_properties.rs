@@ -86,11 +86,10 @@ impl Node {
 
         let mut configs = Vec::new();
         for (key, in_use) in Values::from_iter(defaults.clone().into_iter().chain(self.in_use.clone())) {
-            let shown = |value: &String| defaults.contains_key(&key).then(|| value.clone());
             let synonyms = sources.iter().filter_map(|(source, values)| {
-                Some(ConfigSynonym { key: key.clone(), value: shown(values.get(&key)?), source: *source })
+                Some(ConfigSynonym { key: key.clone(), value: Some(values.get(&key)?.clone()), source: *source })
             });
-            configs.push(NodeConfig { key: key.clone(), value: shown(&in_use), synonyms: synonyms.collect() });
+            configs.push(NodeConfig { key: key.clone(), value: Some(in_use), synonyms: synonyms.collect() });
         }
         configs
     }
@@ -229,7 +228,7 @@ fn simulate(mut world: World, history: &[(Intent, Vec<(usize, Event)>)]) -> Resu
     let stored = world.nodes.iter().flat_map(|node| node.dynamic.keys()).chain(world.cluster.keys());
     let by_hand = checker.0.keys().filter(|(key, _)| *key != MIN_ISR).count();
     assert_eq!(
-        stored.filter(|name| !name.contains(MIN_ISR)).count(),
+        stored.filter(|name| !name.replace('_', ".").contains(MIN_ISR)).count(),
         2 * by_hand,
         "only values by hand and their notes stay"
     );
