@@ -17,6 +17,7 @@
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -46,6 +47,15 @@ pub(crate) struct KubeconfigArgs {
     /// The user to impersonate
     #[arg(long = "as", global = true, help_heading = "Global options", value_name = "USER")]
     pub impersonated_user: Option<String>,
+    #[arg(skip)]
+    selected: OnceLock<SelectedContext>,
+}
+
+/// What the kubeconfig has for these flags. It is read at the first use.
+#[derive(Debug, Clone)]
+struct SelectedContext {
+    namespace: String,
+    has_proxy: bool,
 }
 
 pub(crate) struct KubectlProxy {
@@ -60,6 +70,9 @@ struct SocketFolder(PathBuf);
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+const CONTEXT_FIELDS: &str =
+    "{.clusters[0].cluster.server} {.clusters[0].cluster.proxy-url} {.contexts[0].context.namespace}";
 
 /// The name of the socket, the only file in the folder.
 const SOCKET: &str = "api";
@@ -107,20 +120,31 @@ impl KubectlProxy {
 impl KubeconfigArgs {
     /// Returns the namespace that kubectl would use.
     pub(crate) fn chosen_namespace(&self) -> Result<String, CommandError> {
-        if let Some(namespace) = &self.namespace {
-            return Ok(namespace.clone());
+        match &self.namespace {
+            Some(namespace) => Ok(namespace.clone()),
+            None => Ok(self.selected_context()?.namespace.clone()),
         }
-        let namespace = self.view("{.contexts[0].context.namespace}")?;
-        // The default for a context without a namespace (client-go, `DirectClientConfig.Namespace`).
-        Ok(if namespace.is_empty() { "default".to_owned() } else { namespace })
     }
 
     /// `None` if kubectl reaches the API server without a network proxy.
     pub(crate) fn forwards_for_proxy(&self) -> Result<Option<KubectlForwards>, CommandError> {
-        let fields = self.view("{.clusters[0].cluster.server} {.clusters[0].cluster.proxy-url}")?;
-        let (server, proxy_url) = fields.split_once(' ').unwrap_or((&fields, ""));
+        Ok(self.selected_context()?.has_proxy.then(|| KubectlForwards::new(self.for_kubectl())))
+    }
+
+    fn selected_context(&self) -> Result<&SelectedContext, CommandError> {
+        if let Some(selected) = self.selected.get() {
+            return Ok(selected);
+        }
+
+        let text = self.view(CONTEXT_FIELDS)?;
+        let mut fields = text.split(' ');
+        let server = fields.next().unwrap_or_default();
+        let proxy_url = fields.next().unwrap_or_default();
+        // The default for a context without a namespace (client-go, `DirectClientConfig.Namespace`).
+        let namespace = fields.next().unwrap_or("default").to_owned();
+
         let has_proxy = !proxy_url.is_empty() || uses_proxy_variable(server, |name| std::env::var(name).ok());
-        Ok(has_proxy.then(|| KubectlForwards::new(self.for_kubectl())))
+        Ok(self.selected.get_or_init(|| SelectedContext { namespace, has_proxy }))
     }
 
     /// Fields of the selected context and its cluster.
@@ -134,7 +158,7 @@ impl KubeconfigArgs {
         ]);
         let output = command.output().map_err(|error| start_failure(&error))?;
         if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+            return Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned());
         }
         let error = String::from_utf8_lossy(&output.stderr);
         let error = error.trim().lines().next().unwrap_or_default().trim_start_matches("error: ");
