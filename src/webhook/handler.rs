@@ -198,8 +198,8 @@ impl Webhook {
             return response(StatusCode::OK, "application/json", inject::render_review(&uid, &outcome));
         }
 
-        let is_trial = chart_settings::tried_config_map(&admission).is_some();
-        let mut outcome = self.plan_injection(&mut admission, from).await;
+        let tried_config_map = chart_settings::tried_config_map(&admission);
+        let mut outcome = self.plan_injection(&mut admission, tried_config_map.as_deref(), from).await;
         if let Ok(plan) = outcome {
             let count_read = || self.reader.count_read(&admission.namespace, from);
             outcome = SettingsChange { api: &self.api, request: &admission, count_read }.check(plan).await;
@@ -219,7 +219,9 @@ impl Webhook {
                 self.companion_deletions.review(&deletion, &self.reader, &admission.namespace, from).await.and(outcome);
         }
 
-        if is_trial && let Ok(plan) = &mut outcome {
+        if tried_config_map.is_some()
+            && let Ok(plan) = &mut outcome
+        {
             // The real change follows, with the same warnings.
             plan.warnings.clear();
         }
@@ -227,7 +229,12 @@ impl Webhook {
     }
 
     /// The changes to a pod, a StatefulSet or a binding, by what its annotations request.
-    async fn plan_injection(&self, admission: &mut AdmissionRequest, from: IpAddr) -> PlanResult {
+    async fn plan_injection(
+        &self,
+        admission: &mut AdmissionRequest,
+        tried_config_map: Option<&str>,
+        from: IpAddr,
+    ) -> PlanResult {
         if is_binding(admission) {
             return Ok(self.review_binding(admission, from).await);
         }
@@ -236,7 +243,7 @@ impl Webhook {
             return inject::admit_client(&admission.object, &self.injection_config());
         }
 
-        self.check_place_in_commit(admission, from).await?;
+        self.check_place_in_commit(admission, tried_config_map, from).await?;
         match inject::requested_injection(admission)? {
             InjectionRequest::NotRequested => Ok(inject::plan_unrequested(admission)),
             InjectionRequest::Attach(attach) => inject::plan_attached(admission, &attach, &self.injection_config()),
@@ -271,13 +278,14 @@ impl Webhook {
     async fn check_place_in_commit(
         &self,
         request: &mut AdmissionRequest,
+        tried_config_map: Option<&str>,
         from: IpAddr,
     ) -> Result<(), InjectionRefusal> {
         let namespace = request.namespace.clone();
         let count_read = || self.reader.count_read(&namespace, from);
-        if let Some(name) = chart_settings::tried_config_map(request) {
-            let stored = SettingsChange { api: &self.api, request, count_read }.read(&name).await?;
-            chart_settings::turn_into_change(request, &name, stored);
+        if let Some(name) = tried_config_map {
+            let stored = SettingsChange { api: &self.api, request, count_read }.read(name).await?;
+            chart_settings::turn_into_change(request, name, stored);
         }
         let change = SettingsChange { api: &self.api, request, count_read };
         if let Some(name) = inject::followed_settings(request) {
