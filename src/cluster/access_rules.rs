@@ -87,7 +87,7 @@ pub(crate) fn listeners_of_anonymous_super_users(cluster: &Cluster) -> impl Iter
 
 pub(crate) fn describe_anonymous(listener: &Listener) -> String {
     format!(
-        "superUsers has {ANONYMOUS}, so whoever reaches listener {} may do everything; want clientAuth: required, or a \
+        "superUsers has {ANONYMOUS}, so any client of listener {} may do everything; want clientAuth: required, or a \
          securityProtocol with SASL, in all listeners for clients",
         listener.name
     )

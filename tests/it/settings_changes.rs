@@ -322,8 +322,8 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
         (open, &with_right("'*'"), "locks out all clients"),
         (open, &String::new(), "locks out all clients"),
         (&with_right("a*"), &with_right("a*, b"), "the topic \"b\""),
-        (&without_certificates, &anonymous, "whoever reaches listener CLIENT"),
-        ("superUsers: ['User:ANONYMOUS']", &anonymous, "whoever reaches listener CLIENT"),
+        (&without_certificates, &anonymous, "any client of listener CLIENT"),
+        ("superUsers: ['User:ANONYMOUS']", &anonymous, "any client of listener CLIENT"),
     ] {
         assert_refused(old, new, want).await;
         commit(new, old).await.unwrap();

@@ -215,7 +215,9 @@ impl RenewalState {
             return self.wait_action(policy, now);
         }
         let next = if self.fetched.is_some() { Some(RenewalTask::CheckPeers) } else { self.next_leaf_task() };
-        if let Some(next) = next.filter(|_| !self.should_fetch_again(policy, now)) {
+        if let Some(next) = next
+            && !self.should_fetch_again(policy, now)
+        {
             return self.start_task(next, now);
         }
         if next.is_some() || self.retry_at.is_some() || self.installed.is_none() {

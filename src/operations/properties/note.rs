@@ -1,4 +1,4 @@
-//! The note beside a dynamic config: who has set it, and what the settings wanted at that time.
+//! The note beside a dynamic config: who has set it, and which value the settings had at that time.
 //!
 //! A note is a dynamic config too, so one request writes both, and both outlast pods and disks.
 //!

@@ -300,11 +300,11 @@ impl QuorumLoop {
     fn advance_shutdown(&mut self, context: &SidecarContext) {
         self.stop_check.borrow_mut().record_round(&mut self.evaluator);
         let stop = self.stop_check.borrow().evaluate();
-        let peers = if !context.is_attached() {
+        let peers = if context.is_attached() {
+            QueriedPeers::NotListed
+        } else {
             let all_queried_at = self.stop_check.borrow().all_queried_at;
             QueriedPeers::Listed { all_queried_at, is_alone: self.controllers.nodes.len() <= 1 }
-        } else {
-            QueriedPeers::NotListed
         };
 
         let joint_stop = self.stop_check.borrow().joint_stop(&self.controllers.nodes);
