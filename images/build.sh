@@ -4,9 +4,6 @@ set -euo pipefail
 # shellcheck source=lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-# The JMX exporter has 3 MB of these.
-MAX_BYTES=$((35 * 1000 * 1000))
-
 usage() {
     cat <<'TEXT'
 usage: images/build.sh OUT.tar [NAME:TAG [--push]]
@@ -75,7 +72,6 @@ main() {
     second="$(build_archive "$out" "$name" "$version")"
     rm "$out.again"
     [[ "$first" == "$second" ]] || die 2 "the build is not reproducible: $first, $second"
-    ((${first% *} <= MAX_BYTES)) || die 2 "the image has ${first% *} bytes; want at most $MAX_BYTES"
 
     (print_sbom) >"$out.sbom.json"
     check_sbom "$out.sbom.json"

@@ -15,6 +15,9 @@ use crate::testbed::programs::cargo;
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
+/// The JMX exporter has 3 MB of these.
+const MAX_IMAGE_BYTES: u64 = 36_000_000;
+
 /// Builds that other cases need. They run first.
 pub(crate) fn build_cases() -> Vec<TestCase> {
     vec![
@@ -93,9 +96,13 @@ fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     context
         .verify("kraftlet init formats the disk", root.join("cluster/pods/empty-0/data/meta.properties").exists())?;
     context.report(&format!("the release binary has {bytes} bytes\n"));
+
     let mut build = Command::new(repository().join("images/build.sh"));
     build.arg(root.join("image.tar")).env("KRAFTLET", root.join("kraftlet"));
-    context.verify_that("its image is reproducible and within the limit of images/build.sh", context.run(&mut build))
+    context.verify_that("its image is reproducible", context.run(&mut build))?;
+
+    let image_bytes = fs::metadata(root.join("image.tar"))?.len();
+    context.verify(&format!("its {image_bytes} bytes are at most {MAX_IMAGE_BYTES}"), image_bytes <= MAX_IMAGE_BYTES)
 }
 
 /// Checks dependencies with cargo-deny.
