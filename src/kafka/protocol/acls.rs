@@ -39,7 +39,8 @@ pub enum AclPermission {
 pub(crate) const CREATIONS_PER_REQUEST: usize = 1000;
 
 /// The controller compares each filter with all ACLs, and answers no heartbeat meanwhile (`AclControlManager`).
-pub(crate) const DELETIONS_PER_REQUEST: usize = 100;
+/// With 12,000 ACLs, a filter can take 20 ms on a busy machine.
+pub(crate) const DELETIONS_PER_REQUEST: usize = 20;
 
 /// In a filter, this code matches every type of resource, type of pattern and operation.
 const ANY: i8 = 1;
