@@ -41,6 +41,13 @@ impl SnapshotPublisher {
         self.latest().quorum.as_ref()?.leader
     }
 
+    /// Waits until the leader is another than `known`.
+    pub(crate) async fn leader_change(&self, known: Option<NodeId>) {
+        let mut snapshots = self.snapshots.subscribe();
+        // This fails only without a sender, and `self` has one.
+        let _ = snapshots.wait_for(|snapshot| snapshot.quorum.as_ref().and_then(|quorum| quorum.leader) != known).await;
+    }
+
     /// Changes the snapshot and sets its time.
     pub(crate) fn update(&self, change: impl FnOnce(&mut Snapshot)) {
         self.snapshots.send_modify(|snapshot| {

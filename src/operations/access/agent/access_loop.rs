@@ -22,7 +22,7 @@ use crate::operations::access::node_files::{InstalledBundles, RevocationFiles};
 use crate::state::RevocationList;
 
 /// With the 200 ms of the engine, a mounted file is in force within a second. A round only reads the files' metadata.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The engine's report can have megabytes, so it is parsed about as often as metrics are scraped.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);

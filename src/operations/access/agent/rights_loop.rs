@@ -8,7 +8,7 @@
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::agent::{ClusterEndpoints, SidecarContext, peer_snapshots};
 use crate::base::reporting::{BoundedText, HealthCondition};
@@ -30,8 +30,6 @@ enum RoundResult {
     Pending(String),
     Unknown(String),
 }
-
-const LOOP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After a change of the settings, the pauses grow from the first time to the second.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -57,10 +55,9 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut wanted = None;
     let mut has_had_rights = false;
     let mut changed_at = Instant::now();
-    let mut next_at = changed_at;
-    settings.mark_changed();
+    let mut has_new_settings = true;
     loop {
-        if timeout_at(next_at.min(Instant::now() + LOOP_INTERVAL), settings.changed()).await.is_ok() {
+        if has_new_settings {
             wanted = settings.borrow_and_update().clone().map(|rights| (rights.revision(), rights));
             has_had_rights |= wanted.as_ref().is_some_and(|(_, rights)| !rights.entries.is_empty());
             let rights = wanted.as_ref().map(|(revision, _)| RightsSnapshot {
@@ -70,22 +67,28 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
             });
             context.publisher.update(|snapshot| snapshot.rights = rights);
             changed_at = Instant::now();
-            next_at = changed_at;
         }
 
-        match &wanted {
-            Some((revision, rights)) if context.publisher.leader() == Some(context.channels.node_id) => {
-                if Instant::now() >= next_at {
-                    let result = run_round(&context, rights, *revision).await;
-                    let retry_pause = (changed_at.elapsed() / 2).clamp(FIRST_PAUSE, RETRY_INTERVAL);
-                    next_at = Instant::now() + report(&context, result, has_had_rights).unwrap_or(retry_pause);
-                }
+        let leader = context.publisher.leader();
+        let pause = match &wanted {
+            Some((revision, rights)) if leader == Some(context.channels.node_id) => {
+                let result = run_round(&context, rights, *revision).await;
+                let retry_pause = (changed_at.elapsed() / 2).clamp(FIRST_PAUSE, RETRY_INTERVAL);
+                report(&context, result, has_had_rights).unwrap_or(retry_pause)
             }
             Some(_) | None => {
                 publish(&context, false, None);
-                next_at = Instant::now() + LOOP_INTERVAL;
+                CHECK_INTERVAL
             }
-        }
+        };
+
+        has_new_settings = tokio::select! {
+            // No round begins with settings that are outdated already.
+            biased;
+            Ok(()) = settings.changed() => true,
+            () = context.publisher.leader_change(leader) => false,
+            () = sleep(pause) => false,
+        };
     }
 }
 
