@@ -24,6 +24,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     autoscale(kafka, 5)?;
     expect_replicas_on(kafka, &OPTIONAL_PODS)?;
     kafka.expect_healthy()?;
+
+    // After 25 warnings about one object, client-go sends only one in five minutes. Those about missing metrics count too.
+    kafka.kubectl(&["delete", "horizontalpodautoscaler", "events-broker"])?;
     autoscale(kafka, 3)?;
     kafka.expect_event("events-broker", "FailedRescale")?;
     kafka.context.eventually("the removed brokers are unregistered", || {
