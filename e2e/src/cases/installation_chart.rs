@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use kraftlet::base::yaml;
 use serde_json::{Value, json};
 
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::kubernetes::manifests::parse_documents;
 use crate::machine::Prerequisite;
 use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
 use crate::process::output_of;
@@ -128,7 +128,7 @@ impl InstallationChart<'_> {
     fn compare_with_files(&self) -> Result<()> {
         let mut kubectl = Command::new(self.programs.path("kubectl"));
         let mut want =
-            parse_objects(&output_of(kubectl.arg("kustomize").arg(repository().join("manifests/install")))?)?;
+            comparable_objects(&output_of(kubectl.arg("kustomize").arg(repository().join("manifests/install")))?)?;
         let found = self.render("createCaNamespace: false")?;
         self.verify_equal("the chart has the objects of manifests/install", &want, &found)?;
 
@@ -248,7 +248,7 @@ impl InstallationChart<'_> {
     fn render(&self, values: &str) -> Result<ObjectsByName> {
         let file = self.context.folder.join("values.yaml");
         fs::write(&file, values)?;
-        parse_objects(&output_of(self.helm("template").arg("--values").arg(file))?)
+        comparable_objects(&output_of(self.helm("template").arg("--values").arg(file))?)
     }
 
     fn helm(&self, command: &str) -> Command {
@@ -263,14 +263,12 @@ fn fill_in(text: &str) -> String {
 }
 
 fn read_objects(file: &Path) -> Result<ObjectsByName> {
-    parse_objects(&fs::read_to_string(file)?)
+    comparable_objects(&fs::read_to_string(file)?)
 }
 
-fn parse_objects(text: &str) -> Result<ObjectsByName> {
+fn comparable_objects(text: &str) -> Result<ObjectsByName> {
     let mut objects = ObjectsByName::new();
-    for document in yaml::split_documents(text) {
-        let Some(node) = yaml::parse(document)? else { continue };
-        let mut object = node.value();
+    for mut object in parse_documents(text)? {
         remove_release_labels(&mut object);
         let parts = ["/kind", "/metadata/name", "/metadata/namespace"];
         let name = Vec::from_iter(parts.iter().filter_map(|path| object.pointer(path)?.as_str())).join(" ");

@@ -18,10 +18,14 @@ const SET_BY_API_SERVER: [&str; 7] = [
 
 /// By [`object_key`].
 pub fn parse_objects(manifests: &str) -> Result<BTreeMap<String, Value>> {
-    let mut objects = BTreeMap::new();
+    Ok(parse_documents(manifests)?.into_iter().map(|object| (object_key(&object), object)).collect())
+}
+
+/// Without the empty ones.
+pub fn parse_documents(manifests: &str) -> Result<Vec<Value>> {
+    let mut objects = Vec::new();
     for document in yaml::split_documents(manifests) {
-        let Some(object) = yaml::parse(document)?.map(|node| node.value()) else { continue };
-        objects.insert(object_key(&object), object);
+        objects.extend(yaml::parse(document)?.map(|node| node.value()));
     }
     Ok(objects)
 }
