@@ -249,8 +249,11 @@ fn recover_and_revoke(
     lose_two_disks(kafka)?;
     kafka.apply(&example.render())?;
 
+    // The plugin of 0.2.0 cannot read a disk's report while the kubelet starts `init` again.
     kafka.context.eventually("the old plugin plans a recovery", || plugin("recover-quorum", "Seed: "))?;
-    plugin("recover-quorum --confirm", "all nodes have joined")?;
+    kafka
+        .context
+        .eventually("it recovers the quorum", || plugin("recover-quorum --confirm", "all nodes have joined"))?;
     kafka.expect_healthy()?;
     plugin(&format!("revoke --serial {}", REVOKED_SERIALS[0]), "")
 }
