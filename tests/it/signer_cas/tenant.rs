@@ -189,10 +189,14 @@ fn only_trust_anchors_of_another_namespace_show_no_lost_ca() {
 
 #[test]
 fn ca_returns_after_the_next_tenant_was_removed() {
-    let bench = start_signer();
+    let mut bench = start_signer();
     let first = start_in_new_namespace(&bench, "n-1", FIRST_ID);
     start_in_new_namespace(&bench, "n-2", OTHER_ID);
+
+    // A round of maintenance that has just read the Secret would publish it in the next namespace.
+    bench.kill_signers();
     bench.objects.remove(SECRET);
+    restart_signer(&mut bench);
     assert_eq!(start_in_new_namespace(&bench, "n-3", FIRST_ID), first);
 }
 
