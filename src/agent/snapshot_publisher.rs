@@ -41,7 +41,7 @@ impl SnapshotPublisher {
         self.latest().quorum.as_ref()?.leader
     }
 
-    /// Waits until the leader is another than `known`.
+    /// Waits until the leader differs from `known`.
     pub(crate) async fn leader_change(&self, known: Option<NodeId>) {
         let mut snapshots = self.snapshots.subscribe();
         // This fails only without a sender, and `self` has one.

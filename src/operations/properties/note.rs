@@ -1,4 +1,4 @@
-//! The note beside a dynamic config: who has set it, and which value the settings had at that time.
+//! The note beside a dynamic config. It records the author of the config, and the value in the settings at that time.
 //!
 //! A note is a dynamic config too, so one request writes both, and both outlast pods and disks.
 //!
