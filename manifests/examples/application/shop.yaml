@@ -21,6 +21,7 @@ spec:
       - name: shop
         image: apache/kafka:4.4.0
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        resources: {requests: {cpu: 100m}}
         # With this jar, a Java client loads each new certificate while it runs.
         env: [{name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}]
         command: [bash, -ec]
@@ -31,4 +32,4 @@ spec:
           options="--bootstrap-server $(sed -n 's/^bootstrap.servers=//p' $client) --command-config $client --topic orders"
           ./kafka-topics.sh $options --create --if-not-exists
           echo 'first order' | ./kafka-console-producer.sh $options --sync
-          ./kafka-console-consumer.sh $options --group shop --from-beginning --max-messages 1 --timeout-ms 60000
+          ./kafka-console-consumer.sh $options --group shop --from-beginning --max-messages 1
