@@ -10,8 +10,8 @@ use crate::cases::kubernetes::getting_started::{NAMESPACE, start_tutorial};
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
 use crate::cases::kubernetes::repairs::expect_record;
 use crate::cases::kubernetes::scale::expect_replicas_on;
-use crate::cases::kubernetes::{COMBINED_PODS, USUAL, WEIGHT, run_with_logs};
-use crate::harness::case::{CaseContext, TestCase};
+use crate::cases::kubernetes::{COMBINED_PODS, USUAL, run_with_logs};
+use crate::harness::case::{CaseContext, TestCase, WHOLE_MACHINE};
 use crate::harness::journey::Journey;
 use crate::kubernetes::KubernetesCluster;
 use crate::kubernetes::kafka::KafkaPods;
@@ -42,7 +42,8 @@ const APACHE_JVM_OPTIONS: &str = "-server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = |(name, step): (&str, Step)| {
-        TestCase::step(JOURNEY, name, WEIGHT, move |context, cluster| {
+        // With Apache's options, the JVMs' compilers need both cores. Beside a second cluster, controllers stall.
+        TestCase::step(JOURNEY, name, WHOLE_MACHINE, move |context, cluster| {
             let mut kafka = KafkaPods::in_namespace(context, cluster, NAMESPACE, COMBINED_PODS)?;
             run_with_logs(&mut kafka, |kafka| {
                 kafka.expect_healthy()?;
