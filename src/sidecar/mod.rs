@@ -79,14 +79,12 @@ const RESPONSE_GRACE: Duration = Duration::from_millis(1500);
 /// Blocking threads, for DNS lookups and certificate sources. Few, because each has its own stack and malloc arena. Four
 /// may hang with a disk of Kafka.
 const MAX_BLOCKING_THREADS: usize = 5;
-const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 pub fn run(args: &SidecarArgs) -> Result<(), CommandError> {
     program::install_log(args.log_format, &args.log_level);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(MAX_BLOCKING_THREADS)
-        .thread_keep_alive(THREAD_KEEP_ALIVE)
         .build()
         .map_err(|error| format!("cannot start the event loop: {error}"))
         .map_err(|message| CommandError::new(Exit::Retryable, Reason::RuntimeFailed, message))?;
