@@ -38,14 +38,14 @@ impl SnapshotPublisher {
 
     /// The leader of the quorum in the latest snapshot.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        self.latest().quorum.as_ref()?.leader
+        self.latest().leader()
     }
 
     /// Waits until the leader differs from `known`.
     pub(crate) async fn leader_change(&self, known: Option<NodeId>) {
         let mut snapshots = self.snapshots.subscribe();
         // This fails only without a sender, and `self` has one.
-        let _ = snapshots.wait_for(|snapshot| snapshot.quorum.as_ref().and_then(|quorum| quorum.leader) != known).await;
+        let _ = snapshots.wait_for(|snapshot| snapshot.leader() != known).await;
     }
 
     /// Changes the snapshot and sets its time.

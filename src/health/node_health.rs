@@ -7,6 +7,7 @@ use crate::base::{Reason, named_enum};
 use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
+use crate::kafka::NodeId;
 use crate::quorum::QuorumState;
 
 /// The health of several nodes is the greatest of theirs.
@@ -52,6 +53,10 @@ impl NodeHealth {
 }
 
 impl Snapshot {
+    pub fn leader(&self) -> Option<NodeId> {
+        self.quorum.as_ref()?.leader
+    }
+
     /// The conditions for which `init` would refuse to start a new pod of this node.
     pub fn start_refusals(&self) -> impl Iterator<Item = &HealthCondition> {
         self.conditions.iter().filter(|condition| START_REFUSALS.iter().any(|reason| condition.reason == *reason))

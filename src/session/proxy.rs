@@ -136,7 +136,7 @@ impl KubeconfigArgs {
             return Ok(selected);
         }
 
-        let text = self.view(CONTEXT_FIELDS)?;
+        let text = self.read_context_fields()?;
         let mut fields = text.split(' ');
         let server = fields.next().unwrap_or_default();
         let proxy_url = fields.next().unwrap_or_default();
@@ -148,13 +148,13 @@ impl KubeconfigArgs {
     }
 
     /// Fields of the selected context and its cluster.
-    fn view(&self, json_path: &str) -> Result<String, CommandError> {
+    fn read_context_fields(&self) -> Result<String, CommandError> {
         let mut command = Command::new("kubectl");
         command.args(self.for_kubectl()).args([
             "config",
             "view",
             "--minify",
-            &format!("--output=jsonpath={json_path}"),
+            &format!("--output=jsonpath={CONTEXT_FIELDS}"),
         ]);
         let output = command.output().map_err(|error| start_failure(&error))?;
         if output.status.success() {

@@ -49,10 +49,17 @@ fn error_of_kubectl_is_in_the_message() {
     let script = "[ \"$1\" = --context=moon ] && echo 'error: context \"moon\" does not exist' >&2; exit 1";
     let want = "error: kubectl proxy is not running: context \"moon\" does not exist [KubectlFailed]\n";
     check(&status, script, 2, want);
-    let status = ["status", "--kubernetes"];
+}
+
+#[test]
+fn missing_context_is_explained() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
+    command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin"));
+    command.env("KUBECTL_VIEWS", "echo 'error: current-context must exist' >&2; exit 1");
+
     let want = "error: kubectl has no kubeconfig, or no current context; set KUBECONFIG, or use --kubeconfig or \
                 --context [KubectlFailed]\n";
-    check(&status, "echo 'error: current-context must exist' >&2; exit 1", 2, want);
+    command.args(["status", "--kubernetes"]).assert().code(2).stderr(want);
 }
 
 /// The error is written only after kubectl has been waited for. `$$` is kubectl itself, which accepts signals until
