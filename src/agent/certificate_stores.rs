@@ -20,7 +20,7 @@ use crate::certificates::{
 };
 use crate::cluster::{CertificateConfig, ReloadSetting};
 use crate::kafka::KafkaVersion;
-use crate::node::{CertificateProvisioner, NodeInputs};
+use crate::node::{CertificateProvisioner, NodeInputs, StoreFiles};
 use crate::pki::Certificate;
 use crate::reload::{
     AttachedCertificate, AttachedNode, ListenerName, NodeChannels, NodeListener, NodeProperties, StoreFingerprint,
@@ -56,7 +56,7 @@ pub(crate) trait CertificateStores {
     fn source_files(&self) -> Vec<PathBuf>;
 
     /// The installed bundle; `None` if it is missing or cannot be read.
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError>;
+    fn installed(&self) -> Option<CertificateBundle>;
 
     /// The backup of the last verified leaf; `None` if it is missing or cannot be read.
     fn last_good(&self) -> Option<CertificateBundle> {
@@ -101,6 +101,7 @@ pub(crate) struct ManagedStores {
     inputs: Rc<NodeInputs>,
     properties: Rc<NodeProperties>,
     certificate: CertificateConfig,
+    files: StoreFiles,
     profile: CertificateProfile,
     node_listeners: Vec<NodeListener>,
     /// The content of the stores when they were last read. They are read often, and decrypting a PKCS12 store is slow.
@@ -132,10 +133,10 @@ impl ManagedStores {
         certificate: CertificateConfig,
         channels: &NodeChannels,
     ) -> Self {
-        let folder = inputs.run_folder.join("tls").join(&certificate.name);
+        let files = StoreFiles::new(&inputs, &certificate);
         let uses_stores = |channel: &&TlsChannel| {
             let keystore = channel.stores.keystore.as_ref().and_then(|store| store.file());
-            keystore.is_some_and(|file| file.location.parent() == Some(&folder))
+            keystore.is_some_and(|file| file.location.parent() == Some(&files.folder))
         };
         let listeners = channels.channels.iter().filter(uses_stores).map(|channel| channel.listener.clone());
         let listeners = Vec::from_iter(listeners.collect::<BTreeSet<ListenerName>>());
@@ -148,7 +149,7 @@ impl ManagedStores {
             issuance: if issues { LeafIssuance::OnRequest } else { LeafIssuance::External },
             is_managed: true,
         };
-        Self { inputs, properties, certificate, profile, node_listeners, last_read: RefCell::default() }
+        Self { inputs, properties, certificate, files, profile, node_listeners, last_read: RefCell::default() }
     }
 
     /// Created each time, because the files that the settings name may have changed.
@@ -178,21 +179,19 @@ impl CertificateStores for ManagedStores {
         [of_source, self.certificate.trust_anchor_files.clone()].concat()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
-        let provisioner = self.provisioner()?;
-        let files = provisioner.installed();
+    fn installed(&self) -> Option<CertificateBundle> {
+        let files = self.files.installed();
         let mut last_read = self.last_read.borrow_mut();
         if !last_read.as_ref().is_some_and(|(known, _)| *known == files) {
-            let bundle = certificates::read_installed(&files, &provisioner.store_kind);
+            let bundle = certificates::read_installed(&files, &self.files.format);
             *last_read = bundle.map(|bundle| (files, bundle));
         }
-        Ok(last_read.as_ref().map(|(_, bundle)| bundle.clone()))
+        last_read.as_ref().map(|(_, bundle)| bundle.clone())
     }
 
     fn last_good(&self) -> Option<CertificateBundle> {
-        let provisioner = self.provisioner().ok()?;
-        let kept = InstalledStores { truststore: provisioner.installed().truststore, ..provisioner.last_good() };
-        certificates::read_installed(&kept, &provisioner.store_kind)
+        let kept = InstalledStores { truststore: self.files.installed().truststore, ..self.files.last_good() };
+        certificates::read_installed(&kept, &self.files.format)
     }
 
     fn ca_expiry(&self, installed: &CertificateBundle, now: SystemTime) -> Option<HealthCondition> {
@@ -226,15 +225,14 @@ impl CertificateStores for ManagedStores {
 
     fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError> {
         let provisioner = self.provisioner()?;
-        let installed = provisioner.installed();
+        let installed = self.files.installed();
         let mut steps = Vec::new();
         if keep {
-            let backup = provisioner.folder.join(provisioner.store_kind.backup_name(part));
-            steps.extend(certificates::copy_step(part, &installed, backup));
+            steps.extend(certificates::copy_step(part, &installed, self.files.backup_path(part)));
         }
         let all = provisioner.install_steps(wanted, &installed)?;
-        match certificates::read_installed(&installed, &provisioner.store_kind) {
-            Some(_) => steps.extend(certificates::steps_for_store(part, &provisioner.store_kind, all)),
+        match certificates::read_installed(&installed, &self.files.format) {
+            Some(_) => steps.extend(certificates::steps_for_store(part, &self.files.format, all)),
             // If one store is missing, both are written.
             None => steps.extend(all),
         }
@@ -242,10 +240,8 @@ impl CertificateStores for ManagedStores {
     }
 
     fn roll_back(&self, part: StoreRole) -> Result<(), RenewalError> {
-        let provisioner = self.provisioner()?;
-        let (folder, kind) = (&provisioner.folder, &provisioner.store_kind);
-        let step = certificates::copy_step(part, &provisioner.last_good(), folder.join(kind.file_name(part)));
-        let message = format!("{} is missing", folder.join(kind.backup_name(part)).display());
+        let step = certificates::copy_step(part, &self.files.last_good(), self.files.path(part));
+        let message = format!("{} is missing", self.files.backup_path(part).display());
         apply(&[step.ok_or_else(|| RenewalError::new(Reason::StoreBackupMissing, message))?])
     }
 }
@@ -320,8 +316,8 @@ impl CertificateStores for AttachedStores {
         std::iter::once(self.properties.clone()).chain(of_certificate).collect()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
-        Ok(self.loaded.borrow().clone())
+    fn installed(&self) -> Option<CertificateBundle> {
+        self.loaded.borrow().clone()
     }
 
     fn former_leaves(&self) -> Vec<StoreFingerprint> {

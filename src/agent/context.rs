@@ -141,7 +141,7 @@ impl SidecarContext {
     }
 
     pub(crate) fn installed_bundle(&self, listener: &ListenerName) -> Result<CertificateBundle, RenewalError> {
-        let installed = self.stores_of(listener).map(|one| one.installed()).transpose()?.flatten();
+        let installed = self.stores_of(listener).and_then(|one| one.installed());
         let message = || format!("the keystore of listener {listener} is missing or cannot be read");
         installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, message()))
     }
@@ -164,7 +164,7 @@ impl SidecarContext {
     /// The installed certificate that this agent presents to other agents.
     pub(crate) fn agent_bundle(&self) -> Option<CertificateBundle> {
         let certificate = self.inputs.as_ref()?.cluster.agent_certificate()?;
-        self.certificate_stores.iter().find(|one| one.profile().name == certificate.name)?.installed().ok()?
+        self.certificate_stores.iter().find(|one| one.profile().name == certificate.name)?.installed()
     }
 
     fn stores_of(&self, listener: &ListenerName) -> Option<&Rc<dyn CertificateStores>> {

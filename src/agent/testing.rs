@@ -63,8 +63,8 @@ impl CertificateStores for MemoryStores {
         Vec::new()
     }
 
-    fn installed(&self) -> Result<Option<CertificateBundle>, RenewalError> {
-        Ok(Some(self.installed.borrow().clone()))
+    fn installed(&self) -> Option<CertificateBundle> {
+        Some(self.installed.borrow().clone())
     }
 
     fn last_good(&self) -> Option<CertificateBundle> {

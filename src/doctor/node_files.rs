@@ -169,15 +169,14 @@ fn read_properties_files(inputs: &NodeInputs) -> Vec<PropertiesFile> {
 }
 
 fn read_stores(provisioner: CertificateProvisioner) -> CheckedStores {
-    let files = [StoreRole::Keystore, StoreRole::Truststore]
-        .map(|store| read_file(provisioner.folder.join(provisioner.store_kind.file_name(store))));
+    let files = [StoreRole::Keystore, StoreRole::Truststore].map(|store| read_file(provisioner.stores.path(store)));
     let [keystore, truststore] = files.each_ref().map(|(_, found)| match found {
         CheckedFile::Present { content, .. } => Some(content.clone()),
         CheckedFile::Missing | CheckedFile::Unreadable(_) => None,
     });
     let installed = InstalledStores { keystore, truststore };
-    let bundle = certificates::read_installed(&installed, &provisioner.store_kind);
-    let read_anchors = |store: &FileContent| certificates::read_truststore(store.bytes(), &provisioner.store_kind);
+    let bundle = certificates::read_installed(&installed, &provisioner.stores.format);
+    let read_anchors = |store: &FileContent| certificates::read_truststore(store.bytes(), &provisioner.stores.format);
     CheckedStores {
         files,
         is_truststore_valid: bundle.is_some() || installed.truststore.as_ref().and_then(read_anchors).is_some(),

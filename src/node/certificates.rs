@@ -6,18 +6,19 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use crate::base::disk::{DiskStep, FileContent};
+use crate::base::disk::DiskStep;
 use crate::base::{Finding, HasReason, ReportedError};
 use crate::certificates::{
     BundleSource, CaLocation, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores,
     LeafAudience, LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient,
-    SourceError, StoreFormat, StoreRole,
+    SourceError,
 };
 use crate::cluster::{
     AUTHORIZER_KEY, BUILDER_KEY, CertificateConfig, ClientAuth, ConfiguredSource, Listener, PropertyLine, RULES_KEY,
-    STANDARD_AUTHORIZER, SecurityProtocol, StoreType, mounted_folder,
+    STANDARD_AUTHORIZER, SecurityProtocol, mounted_folder,
 };
 use crate::node::inputs::NodeInputs;
+use crate::node::store_files::{StoreFiles, stores_folder};
 use crate::pki::{Certificate as PkiCertificate, TlsClient};
 use crate::program::{CommandError, Exit};
 use crate::{certificates, cluster, pki};
@@ -25,10 +26,8 @@ use crate::{certificates, cluster, pki};
 /// Fetches one certificate from its source, checks it against the settings, and plans its installation.
 pub struct CertificateProvisioner {
     pub name: String,
-    /// The folder of its stores.
-    pub folder: PathBuf,
+    pub stores: StoreFiles,
     pub source: Box<dyn BundleSource>,
-    pub store_kind: StoreFormat,
     pub schedule: RenewalSchedule,
     request: LeafSpec,
     requirements: CertificateRequirements,
@@ -68,10 +67,6 @@ pub fn certificate_source(
     })
 }
 
-pub fn stores_folder(inputs: &NodeInputs, name: &str) -> PathBuf {
-    inputs.run_folder.join("tls").join(name)
-}
-
 /// When this node's leaves are due. Every node sorts the nodes in the same order, so each gets its own slot.
 pub fn renewal_schedule(inputs: &NodeInputs, certificate: &CertificateConfig) -> RenewalSchedule {
     let NodeInputs { cluster, node, .. } = inputs;
@@ -92,35 +87,14 @@ impl CertificateProvisioner {
             let pem = cluster::read_file(file).map_err(invalid)?;
             request = request.with_further_anchors(&pem).map_err(invalid)?;
         }
-        let store_kind = match (certificate.store_type, inputs.store_passwords.get(&certificate.name)) {
-            (StoreType::Pkcs12, Some(password)) => StoreFormat::Pkcs12 { password: password.clone() },
-            // The settings are refused if a PKCS12 store has no password.
-            (StoreType::Pkcs12, None) | (StoreType::Pem, _) => StoreFormat::Pem,
-        };
         Ok(Self {
             name: certificate.name.clone(),
-            folder: stores_folder(inputs, &certificate.name),
+            stores: StoreFiles::new(inputs, certificate),
             source,
             request,
             requirements: requirements(inputs, certificate)?,
-            store_kind,
             schedule: renewal_schedule(inputs, certificate),
         })
-    }
-
-    /// The installed stores. A store that cannot be read counts as missing, and is written again.
-    pub fn installed(&self) -> InstalledStores {
-        self.read_stores(|store| self.store_kind.file_name(store).to_owned())
-    }
-
-    /// The backup of the last verified stores, if there is one.
-    pub fn last_good(&self) -> InstalledStores {
-        self.read_stores(|store| self.store_kind.backup_name(store))
-    }
-
-    fn read_stores(&self, name: impl Fn(StoreRole) -> String) -> InstalledStores {
-        let read = |store| cluster::read_no_follow(&self.folder.join(name(store))).ok().map(FileContent);
-        InstalledStores { keystore: read(StoreRole::Keystore), truststore: read(StoreRole::Truststore) }
     }
 
     /// Fetches from the source. Nothing is checked or written.
@@ -145,13 +119,13 @@ impl CertificateProvisioner {
         bundle: &CertificateBundle,
         installed: &InstalledStores,
     ) -> Result<Vec<DiskStep>, ReportedError> {
-        certificates::install_steps(bundle, &self.folder, &self.store_kind, installed)
+        certificates::install_steps(bundle, &self.stores.folder, &self.stores.format, installed)
     }
 
     /// Fetches the certificate or keeps the installed one, and checks it. All refusals are returned at once.
     pub fn fetch_and_check(&self) -> Result<CheckedCertificate, CommandError> {
         let name = &self.name;
-        let installed = self.installed();
+        let installed = self.stores.installed();
         let mut warnings = Vec::new();
         let (bundle, is_kept) = match self.choose_bundle(&installed, SystemTime::now()) {
             // The sidecar tries again. Kafka need not wait for a source that is down.
@@ -159,7 +133,7 @@ impl CertificateProvisioner {
                 let cause = error.message();
                 warnings.push(format!("certificate {name}: the installed one is kept, as the source failed: {cause}"));
                 // Even if it is due for renewal.
-                let bundle = certificates::read_installed(&installed, &self.store_kind);
+                let bundle = certificates::read_installed(&installed, &self.stores.format);
                 (bundle.filter(|bundle| self.is_usable(bundle, SystemTime::now())).ok_or(error)?, true)
             }
             chosen => chosen?,
@@ -182,8 +156,9 @@ impl CertificateProvisioner {
     /// The installed leaf, if `init` would keep it. A source that issues leaves is not contacted, so this assumes that
     /// its CA has not changed.
     pub fn kept_leaf(&self, now: SystemTime) -> Option<PkiCertificate> {
-        let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
-        let installed = self.installed();
+        let Self { source, request, requirements, schedule, .. } = self;
+        let kind = &self.stores.format;
+        let installed = self.stores.installed();
         let current = certificates::read_installed(&installed, kind)?;
         let chosen = if source.issues_new_leaves() {
             let keystore = installed.keystore.as_ref()?.bytes();
@@ -209,7 +184,8 @@ impl CertificateProvisioner {
         installed: &InstalledStores,
         now: SystemTime,
     ) -> Result<(CertificateBundle, bool), CommandError> {
-        let Self { source, request, requirements, store_kind: kind, schedule, .. } = self;
+        let Self { source, request, requirements, schedule, .. } = self;
+        let kind = &self.stores.format;
         let current = certificates::read_installed(installed, kind);
         let anchors = current.iter().flat_map(CertificateBundle::anchors);
         let installed_anchors: Vec<_> = anchors.filter(|anchor| now <= anchor.not_after()).cloned().collect();
@@ -309,15 +285,15 @@ mod tests {
 
     use super::*;
     use crate::base::disk;
+    use crate::certificates::StoreFormat;
     use crate::pki::{KeyAlgorithm, RenewPoint, testing};
 
     /// The source is the folder `home`, and the stores are in `home/node`.
     fn provisioner(home: &Path) -> CertificateProvisioner {
         CertificateProvisioner {
             name: "node".to_owned(),
-            folder: home.join("node"),
+            stores: StoreFiles { folder: home.join("node"), format: StoreFormat::Pem },
             source: Box::new(MountedFolder::new(home)),
-            store_kind: StoreFormat::Pem,
             schedule: RenewalSchedule::new(RenewPoint::from_percent(66).unwrap(), "c", "kafka-0", 0, 3),
             request: LeafSpec::new("node", ["a".parse().unwrap()], KeyAlgorithm::default(), testing::days(90)).unwrap(),
             requirements: CertificateRequirements {
@@ -334,14 +310,14 @@ mod tests {
     fn link_in_place_of_a_store_is_not_followed() {
         let home = tempfile::tempdir().unwrap();
         let provisioner = provisioner(home.path());
-        let folder = DiskStep::CreateDir { path: provisioner.folder.clone(), mode: 0o750 };
+        let folder = DiskStep::CreateDir { path: provisioner.stores.folder.clone(), mode: 0o750 };
         let token = DiskStep::replace(home.path().join("token"), "of the agent", 0o600);
         disk::apply([&folder, &token]).unwrap();
         for name in ["keystore.pem", "last-good-keystore.pem"] {
-            std::os::unix::fs::symlink("../token", provisioner.folder.join(name)).unwrap();
+            std::os::unix::fs::symlink("../token", provisioner.stores.folder.join(name)).unwrap();
         }
         // `crate::certificates::install::copy_step` copies their bytes into files that Kafka can read.
-        for found in [provisioner.installed(), provisioner.last_good()] {
+        for found in [provisioner.stores.installed(), provisioner.stores.last_good()] {
             assert_eq!(found, InstalledStores::default());
         }
     }
@@ -405,7 +381,7 @@ mod tests {
                 ("ca.crt", pki::certificate_pem(&ca.certificate)),
             ];
             disk::apply(&files.map(|(name, pem)| DiskStep::replace(home.path().join(name), pem, 0o600))).unwrap();
-            let (chosen, is_kept) = provisioner.choose_bundle(&provisioner.installed(), testing::now()).unwrap();
+            let (chosen, is_kept) = provisioner.choose_bundle(&provisioner.stores.installed(), testing::now()).unwrap();
             assert_eq!((is_kept, chosen.leaf() == bundle.leaf()), (want, want), "{age} days");
         }
     }

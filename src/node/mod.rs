@@ -5,6 +5,7 @@ mod password_file;
 mod inputs;
 mod present_settings;
 mod first_start;
+mod store_files;
 mod certificates;
 mod engine;
 mod notes;
@@ -20,9 +21,7 @@ mod run_folder;
 
 pub use accepted_settings::{ACCEPTED_SETTINGS_FILE, AcceptedSettings};
 pub use attach_args::{AttachArgs, pod_name};
-pub use certificates::{
-    CertificateProvisioner, CheckedCertificate, certificate_source, renewal_schedule, stores_folder, tls_client,
-};
+pub use certificates::{CertificateProvisioner, CheckedCertificate, certificate_source, renewal_schedule, tls_client};
 pub use channels::{node_channels, peer_tls_client};
 pub use controllers::{QuorumClientConfig, WantedController};
 pub use desired_storage::{observe_storage, other_controllers, random_ids, required_storage};
@@ -40,3 +39,4 @@ pub use password_file::{password_warning, read_password};
 pub use present_settings::PresentSettings;
 pub use run_folder::lock;
 pub use start_inputs::read_start_inputs;
+pub use store_files::{StoreFiles, stores_folder};

@@ -278,7 +278,7 @@ fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCond
     let mut installed = Vec::new();
     for stores in &context.certificate_stores {
         // The renewal loop reports stores that cannot be read.
-        if let Ok(Some(bundle)) = stores.installed() {
+        if let Some(bundle) = stores.installed() {
             installed.push((stores.profile().name.as_str(), bundle));
         }
     }

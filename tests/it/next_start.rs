@@ -113,6 +113,22 @@ fn doctor_works_with_a_trust_file_that_is_missing() {
 }
 
 #[test]
+fn sidecar_keeps_its_certificate_while_a_trust_file_is_damaged() {
+    let cluster = with_mounted_certificate();
+    let file = cluster.path("further.crt");
+    fs::copy(cluster.path("mounted/ca.crt"), &file).unwrap();
+    cluster.edit("  node:\n", &format!("  node:\n    trust: [{}]\n", file.display()));
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+
+    fs::write(&file, "half of a file").unwrap();
+    let _sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
+
+    let status = status_with(&cluster, &[POD_VARIABLE], "MountedCertificateRefused");
+    let status: Json = serde_json::from_str(&status).unwrap();
+    assert_eq!(status["nodes"][0]["status"]["certificates"][0]["installed"]["subject"], "CN=demo-node");
+}
+
+#[test]
 fn commands_find_an_attached_sidecar() {
     let cluster = with_mounted_certificate();
     let address = host(&cluster);

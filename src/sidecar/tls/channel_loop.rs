@@ -61,7 +61,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         heartbeat.record(std::time::Instant::now());
         let now = SystemTime::now();
         let stores = context.certificate_stores.iter();
-        let installed = stores.filter_map(|one| Some((one.profile(), one.installed().ok()??))).collect();
+        let installed = stores.filter_map(|one| Some((one.profile(), one.installed()?))).collect();
         let round = ChannelRound { context: &context, installed };
         for (profile, bundle) in &round.installed {
             for channel in context.channels_of(&profile.listeners) {

@@ -51,7 +51,7 @@ pub(crate) enum TrustRefresh {
 
 impl RenewalExecutor {
     pub(crate) fn new(context: Rc<SidecarContext>, stores: Rc<dyn CertificateStores>) -> Self {
-        let in_use = stores.installed().ok().flatten();
+        let in_use = stores.installed();
         Self {
             context,
             stores,
@@ -89,7 +89,7 @@ impl RenewalExecutor {
     }
 
     pub(crate) fn installed(&self) -> Result<CertificateBundle, RenewalError> {
-        let installed = self.stores.installed()?;
+        let installed = self.stores.installed();
         installed.ok_or_else(|| RenewalError::new(Reason::StoreMissing, "the keystore is missing or cannot be read"))
     }
 
@@ -104,7 +104,7 @@ impl RenewalExecutor {
     async fn fetch(&self) -> Result<TaskResult, RenewalError> {
         let bundle = read_source(self.stores.fetch_task()?).await?;
         let installed = if self.stores.profile().is_managed {
-            self.stores.installed()?
+            self.stores.installed()
         } else {
             // Changed trust anchors have to be reloaded just like a changed leaf.
             self.in_use.borrow().clone().filter(|in_use| in_use.anchors() == bundle.anchors())
@@ -127,7 +127,7 @@ impl RenewalExecutor {
         if !self.stores.profile().is_managed {
             return Ok(fetched);
         }
-        let installed = self.stores.installed()?;
+        let installed = self.stores.installed();
         let installed_anchors = installed.iter().flat_map(CertificateBundle::anchors);
         Ok(fetched.with_anchors(fetched.anchors().iter().chain(installed_anchors).cloned()))
     }
@@ -138,7 +138,7 @@ impl RenewalExecutor {
     }
 
     fn install_leaf(&self) -> Result<TaskResult, RenewalError> {
-        let installed = self.stores.installed().ok().flatten().map(|bundle| bundle.leaf().fingerprint());
+        let installed = self.stores.installed().map(|bundle| bundle.leaf().fingerprint());
         // A leaf that was never verified is not worth a rollback.
         let keep = installed.is_some() && installed == self.verified_leaf.get();
         let new = self.candidate()?;

@@ -191,7 +191,7 @@ fn policy(executor: &RenewalExecutor) -> RenewalPolicy {
 
 /// The state with the leaves on the disk, which are not verified yet.
 fn initial_state(executor: &RenewalExecutor) -> RenewalState {
-    let installed = executor.stores.installed().ok().flatten();
+    let installed = executor.stores.installed();
     let is_trusted = |bundle: &CertificateBundle| publish_renewal::issuing_anchor(bundle).is_some();
     let is_usable = |backup: &CertificateBundle| {
         // After a CA rotation no peer trusts the former leaf any more.

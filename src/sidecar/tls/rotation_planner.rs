@@ -104,7 +104,7 @@ impl RenewalExecutor {
         let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(CaRotationStep::Settled) };
         let Some(source) = read_source(task).await? else { return Ok(CaRotationStep::Settled) };
         let now = SystemTime::now();
-        let Some(installed) = self.stores.installed()? else { return Ok(CaRotationStep::Settled) };
+        let Some(installed) = self.stores.installed() else { return Ok(CaRotationStep::Settled) };
         let combined = installed.with_anchors(installed.anchors().iter().chain(&source).cloned());
         let issuers = |bundle: &CertificateBundle| {
             // The source may have had another CA when a leaf was fetched.

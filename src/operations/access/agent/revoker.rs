@@ -157,7 +157,7 @@ impl Revoker {
     /// A keystore that cannot be read keeps its earlier content. The renewal loop reports it.
     fn read_bundles(&mut self) {
         for stores in &self.context.certificate_stores {
-            if let Ok(Some(bundle)) = stores.installed() {
+            if let Some(bundle) = stores.installed() {
                 self.bundles.insert(stores.profile().name.clone(), bundle);
             }
         }
