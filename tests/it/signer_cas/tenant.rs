@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::signer_cas::{
     ARGUMENTS, SECRET, TestCa, annotate, assert_refused, certificates, publish, published, secret, wait_for_leader,
+    wait_until_lost,
 };
 use crate::simulation::{SeededRandom, seeds};
 use crate::support::signer_bench::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST, request};
@@ -189,14 +190,14 @@ fn only_trust_anchors_of_another_namespace_show_no_lost_ca() {
 
 #[test]
 fn ca_returns_after_the_next_tenant_was_removed() {
-    let mut bench = start_signer();
+    let bench = start_signer();
     let first = start_in_new_namespace(&bench, "n-1", FIRST_ID);
     start_in_new_namespace(&bench, "n-2", OTHER_ID);
 
-    // A round of maintenance that has just read the Secret would publish it in the next namespace.
-    bench.kill_signers();
+    // Kubernetes needs seconds to replace a namespace. By then, the signer has seen that the Secret is gone.
     bench.objects.remove(SECRET);
-    restart_signer(&mut bench);
+    wait_until_lost(&bench, "prod.events", "CaLost");
+
     assert_eq!(start_in_new_namespace(&bench, "n-3", FIRST_ID), first);
 }
 
