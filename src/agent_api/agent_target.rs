@@ -35,6 +35,19 @@ impl AgentTarget {
         Some(Self::Tls { address, tls: Box::new(EndpointTls::new(client.clone(), &host.to_string())?) })
     }
 
+    /// Another port of the same host or pod.
+    pub fn with_port(mut self, other: u16) -> Self {
+        match &mut self {
+            Self::Direct(address) | Self::Tls { address, .. } => {
+                let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+                *address = format!("{host}:{other}");
+            }
+            Self::PortForward { port, .. } => *port = other,
+            Self::NotRunning { .. } => {}
+        }
+        self
+    }
+
     /// The `Host` header for a request to this address.
     pub fn host(&self) -> String {
         match self {

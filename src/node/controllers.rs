@@ -26,6 +26,8 @@ pub struct QuorumClientConfig {
     addresses: Vec<NodeAddress>,
     /// The inter-broker listeners of the other brokers; empty in attach mode.
     other_brokers: Vec<NodeAddress>,
+    /// The `agent.port` of the present settings, if this agent was started with another one.
+    pub next_agent_port: Option<u16>,
     membership: MembershipSettings,
     /// `controller.quorum.auto.join.enable`: Kafka itself adds the voters, also those that were just removed.
     has_auto_join: bool,
@@ -71,6 +73,7 @@ impl QuorumClientConfig {
         let mut nodes = present.nodes(started_with.facts.namespace.as_deref());
         let mut updated = self.clone();
         updated.membership = present.membership;
+        updated.next_agent_port = Some(present.agent.port).filter(|port| *port != started_with.cluster.agent.port);
         updated.node_config.brokers = with_role(&nodes, ProcessRoles::is_broker);
         if present.quorum == QuorumVoters::Static && !self.node_config.controllers.is_empty() {
             // Its nodes keep the voters that Kafka was started with.
@@ -134,6 +137,7 @@ impl QuorumClientConfig {
             nodes: Vec::new(),
             addresses,
             other_brokers: Vec::new(),
+            next_agent_port: None,
             membership: MembershipSettings::MANUAL,
             has_auto_join: properties.value("controller.quorum.auto.join.enable") == Some("true"),
             login,

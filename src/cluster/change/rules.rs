@@ -116,8 +116,8 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["agent.port", "agent.ordersPort", "bindHost"],
         kind: ChangeKind::Restart,
-        note: "During the restart, NetworkPolicies must admit both values of `agent.port`. Old and new agents do not \
-               see each other, so only the webhook or the plugin keeps their stops apart. With the chart, you \
+        note: "During the restart, NetworkPolicies must admit both values of `agent.port`. A new agent does not \
+               see the old ones, so its pod may stop again only after all have restarted. With the chart, you \
                must accept a new `agent.port`.",
         check: Some(notices::addresses),
     },
