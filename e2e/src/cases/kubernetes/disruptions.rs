@@ -204,7 +204,11 @@ fn while_down(kafka: &KafkaPods<'_>, component: &str, check: impl FnOnce() -> Re
 }
 
 fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {
+    // The throttle makes the first new pod lag. It would also keep the update from beginning.
     set_throttle(kafka, true)?;
+    expect_refused(kafka, "events-2", "ReplicationThrottleForgotten")?;
+    kafka.kubectl(&["annotate", "pod", "events-2", "kraftlet.dev/accept=DisruptionUnsafe"])?;
+
     let lagging = kafka.uid("events-2")?;
     let before = needed_uids(kafka)?;
     // Without the short grace period, the pod template changes.
