@@ -205,10 +205,17 @@ fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Resu
     if release == "4.4.0" {
         return expect_three(9093, EndpointType::Controllers);
     }
+
+    // A controller whose first request has timed out never registers (KAFKA-20247).
+    let removed = client.registered(&node.listener_at(9093)?, EndpointType::Controllers)?.split_off(&3);
+    context.verify("a removed controller has a registration", !removed.is_empty())?;
+
     let leader = cluster.node(&cluster.pod_of(cluster.client()?.leader()?)?)?;
-    context.eventually("the stopped controllers are released", || {
-        leader.sidecar.check_logged(0, &["removed controller 4 does not block an upgrade any more"])
-    })
+    for id in removed {
+        let line = format!("removed controller {id} does not block an upgrade any more");
+        context.eventually(&format!("controller {id} is released"), || leader.sidecar.check_logged(0, &[&line]))?;
+    }
+    Ok(())
 }
 
 /// Waits until the voters are the first `count` controllers, each with the directory id of its disk, and the agents report
