@@ -32,10 +32,11 @@ use crate::support::plugin::{
 };
 use crate::support::wait::wait_for;
 
-fn check(arguments: &[&str], script: &str, code: i32, want: &str) {
+/// `variable` tells the fake kubectl for which of its commands `script` is.
+fn check(arguments: &[&str], variable: &str, script: &str, code: i32, want: &str) {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
-    command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin")).env("KUBECTL_DOES", script);
+    command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin")).env(variable, script);
     let output = command.env("TMPDIR", folder.path()).args(arguments).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!((output.status.code(), printed.as_str()), (Some(code), want), "{arguments:?}");
@@ -48,18 +49,15 @@ fn error_of_kubectl_is_in_the_message() {
     let status = ["--kubernetes", "status", "--namespace", "prod", "--context", "moon"];
     let script = "[ \"$1\" = --context=moon ] && echo 'error: context \"moon\" does not exist' >&2; exit 1";
     let want = "error: kubectl proxy is not running: context \"moon\" does not exist [KubectlFailed]\n";
-    check(&status, script, 2, want);
+    check(&status, "KUBECTL_DOES", script, 2, want);
 }
 
 #[test]
 fn missing_context_is_explained() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
-    command.env("PATH", format!("{KUBECTL}:/usr/bin:/bin"));
-    command.env("KUBECTL_VIEWS", "echo 'error: current-context must exist' >&2; exit 1");
-
+    let script = "echo 'error: current-context must exist' >&2; exit 1";
     let want = "error: kubectl has no kubeconfig, or no current context; set KUBECONFIG, or use --kubeconfig or \
                 --context [KubectlFailed]\n";
-    command.args(["status", "--kubernetes"]).assert().code(2).stderr(want);
+    check(&["status", "--kubernetes"], "KUBECTL_VIEWS", script, 2, want);
 }
 
 /// The error is written only after kubectl has been waited for. `$$` is kubectl itself, which accepts signals until
@@ -68,7 +66,7 @@ fn missing_context_is_explained() {
 fn error_that_kubectl_writes_at_its_end_is_read() {
     let script = "( while kill -0 $$ 2>/dev/null; do :; done; echo 'error: no route' >&2 ) & exit 1";
     let status = ["--kubernetes", "status", "--namespace", "prod"];
-    check(&status, script, 2, "error: kubectl proxy is not running: no route [KubectlFailed]\n");
+    check(&status, "KUBECTL_DOES", script, 2, "error: kubectl proxy is not running: no route [KubectlFailed]\n");
 }
 
 #[test]
