@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -37,22 +36,17 @@ pub fn read_no_follow(path: &Path) -> Result<Zeroizing<Vec<u8>>, ReportedError> 
 /// The same for standard input. Each call returns the same bytes.
 pub fn read_standard_input() -> Result<Zeroizing<Vec<u8>>, ReportedError> {
     static INPUT: OnceLock<Result<Zeroizing<Vec<u8>>, ReportedError>> = OnceLock::new();
-    let read = || read_limited(io::stdin().lock(), 0).map_err(|error| unreadable(Path::new("standard input"), &error));
+    let read = || {
+        disk::read_up_to(io::stdin().lock(), 0, MAX_BYTES + 1)
+            .map_err(|error| unreadable(Path::new("standard input"), &error))
+    };
     INPUT.get_or_init(read).clone()
 }
 
 fn read_with(path: &Path, links: SymlinkHandling) -> io::Result<Zeroizing<Vec<u8>>> {
     let not_a_file = || io::Error::new(io::ErrorKind::InvalidInput, "not a file");
     let file = disk::open_regular(path, links)?.ok_or_else(not_a_file)?;
-    read_limited(&file, file.metadata()?.len())
-}
-
-/// The buffer begins with the expected size: one that grows would leave copies of a key in memory.
-fn read_limited(source: impl Read, expected_bytes: u64) -> io::Result<Zeroizing<Vec<u8>>> {
-    let capacity = usize::try_from(expected_bytes.min(MAX_BYTES) + 1).unwrap_or_default();
-    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
-    source.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    disk::read_up_to(&file, file.metadata()?.len(), MAX_BYTES + 1)
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> ReportedError {

@@ -106,12 +106,19 @@ pub fn open_regular(path: &Path, links: SymlinkHandling) -> io::Result<Option<fs
 /// Reads a whole regular file. It is an error if the file has more than `max_bytes`, or is not a regular file.
 pub fn read(path: &Path, links: SymlinkHandling, max_bytes: u64) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = open_regular(path, links)?.ok_or_else(not_regular)?;
-    let length = file.metadata()?.len().min(max_bytes);
-    // Allocated with the full size: a buffer that grows would leave copies of a key in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(length).unwrap_or_default() + 1));
-    if file.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
+    let bytes = read_up_to(&file, file.metadata()?.len(), max_bytes + 1)?;
+    if bytes.len() as u64 > max_bytes {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("more than {max_bytes} bytes")));
     }
+    Ok(bytes)
+}
+
+/// Reads at most `limit` bytes. The buffer begins with the expected size: one that grows would leave copies of a key in
+/// memory.
+pub fn read_up_to(source: impl Read, expected_bytes: u64, limit: u64) -> io::Result<Zeroizing<Vec<u8>>> {
+    let capacity = usize::try_from(expected_bytes.min(limit) + 1).unwrap_or_default();
+    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
+    source.take(limit).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
