@@ -224,13 +224,12 @@ impl CertificateStores for ManagedStores {
     }
 
     fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError> {
-        let provisioner = self.provisioner()?;
         let installed = self.files.installed();
         let mut steps = Vec::new();
         if keep {
             steps.extend(certificates::copy_step(part, &installed, self.files.backup_path(part)));
         }
-        let all = provisioner.install_steps(wanted, &installed)?;
+        let all = self.files.install_steps(wanted, &installed)?;
         match certificates::read_installed(&installed, &self.files.format) {
             Some(_) => steps.extend(certificates::steps_for_store(part, &self.files.format, all)),
             // If one store is missing, both are written.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use crate::base::disk::DiskStep;
-use crate::base::{Finding, HasReason, ReportedError};
+use crate::base::{Finding, HasReason};
 use crate::certificates::{
     BundleSource, CaLocation, CertManagerClient, CertificateBundle, CertificateRequirements, InstalledStores,
     LeafAudience, LeafSpec, ListenerTls, LocalCa, MountedFolder, PrincipalAuthorization, RenewalSchedule, SignerClient,
@@ -114,14 +114,6 @@ impl CertificateProvisioner {
         certificates::preflight(bundle, &self.requirements, now)
     }
 
-    pub fn install_steps(
-        &self,
-        bundle: &CertificateBundle,
-        installed: &InstalledStores,
-    ) -> Result<Vec<DiskStep>, ReportedError> {
-        certificates::install_steps(bundle, &self.stores.folder, &self.stores.format, installed)
-    }
-
     /// Fetches the certificate or keeps the installed one, and checks it. All refusals are returned at once.
     pub fn fetch_and_check(&self) -> Result<CheckedCertificate, CommandError> {
         let name = &self.name;
@@ -149,7 +141,7 @@ impl CertificateProvisioner {
             }
         }
         CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
-        let steps = self.install_steps(&bundle, &installed).map_err(CommandError::invalid_input)?;
+        let steps = self.stores.install_steps(&bundle, &installed).map_err(CommandError::invalid_input)?;
         Ok(CheckedCertificate { name: name.clone(), bundle, steps, warnings, is_kept })
     }
 
@@ -338,7 +330,7 @@ mod tests {
         assert_eq!((failure.exit(), failure.reason().name()), (Exit::Retryable, "FileMissing"));
         let anchors = [ca.certificate.clone()];
         let bundle = CertificateBundle::new(leaf.private_key(), leaf.certificate, Vec::new(), anchors);
-        disk::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
+        disk::apply(&provisioner.stores.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
         let checked = provisioner.fetch_and_check().unwrap();
         assert!(checked.is_kept && checked.bundle.leaf() == bundle.leaf());
         assert!(checked.warnings.iter().any(|one| one.contains("tls.crt is missing")), "{:?}", checked.warnings);
@@ -372,7 +364,7 @@ mod tests {
         let installed = issue(10);
         let anchors = [ca.certificate.clone()];
         let bundle = CertificateBundle::new(installed.private_key(), installed.certificate, Vec::new(), anchors);
-        disk::apply(&provisioner.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
+        disk::apply(&provisioner.stores.install_steps(&bundle, &InstalledStores::default()).unwrap()).unwrap();
         for (age, want) in [(5, false), (20, false), (80, true), (100, true)] {
             let leaf = issue(age);
             let files = [

@@ -4,8 +4,9 @@
 
 use std::path::PathBuf;
 
-use crate::base::disk::FileContent;
-use crate::certificates::{InstalledStores, StoreFormat, StoreRole};
+use crate::base::ReportedError;
+use crate::base::disk::{DiskStep, FileContent};
+use crate::certificates::{CertificateBundle, InstalledStores, StoreFormat, StoreRole, install_steps};
 use crate::cluster;
 use crate::cluster::{CertificateConfig, StoreType};
 use crate::node::inputs::NodeInputs;
@@ -41,6 +42,14 @@ impl StoreFiles {
     /// A store that cannot be read counts as missing, and is written again.
     pub fn installed(&self) -> InstalledStores {
         read_stores(|store| self.path(store))
+    }
+
+    pub fn install_steps(
+        &self,
+        bundle: &CertificateBundle,
+        installed: &InstalledStores,
+    ) -> Result<Vec<DiskStep>, ReportedError> {
+        install_steps(bundle, &self.folder, &self.format, installed)
     }
 
     /// The backup of the last verified stores, if there is one.
