@@ -14,9 +14,12 @@ use tokio::sync::watch;
 
 use crate::agent::certificate_stores::CertificateStores;
 use crate::agent::snapshot_publisher::SnapshotPublisher;
+use crate::agent_api::AgentTarget;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
-use crate::cluster::{ClientAuth, ClientRights, ReloadSetting, ScaleDownPolicy, ScaleDownRequest, WantedProperties};
+use crate::cluster::{
+    ClientAuth, ClientRights, ClusterNode, ReloadSetting, ScaleDownPolicy, ScaleDownRequest, WantedProperties,
+};
 use crate::health::Watchdog;
 use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
 use crate::node::{NodeInputs, QuorumClientConfig, peer_tls_client};
@@ -199,6 +202,16 @@ impl SidecarContext {
         };
         self.channels.tls_listeners(names).any(|one| one.client_auth != ClientAuth::None && serves_clients(one))
     }
+}
+
+/// The agent of `node`; `None` if the settings give it no address.
+pub(crate) fn peer_agent(
+    context: &SidecarContext,
+    node: &ClusterNode,
+    client: Option<&TlsClient>,
+) -> Option<AgentTarget> {
+    let cluster = &context.inputs.as_ref()?.cluster;
+    AgentTarget::between_nodes(cluster, node, context.controllers().next_agent_port, client)
 }
 
 /// The TLS client for agents of other nodes; `None` if the controller listener has no TLS.

@@ -18,7 +18,7 @@ pub(crate) use background_task::BackgroundTask;
 pub(crate) use certificate_stores::{AttachedStores, CertificateProfile, CertificateStores, ManagedStores};
 pub(crate) use cluster_endpoints::ClusterEndpoints;
 pub(crate) use condition_log::ConditionLog;
-pub(crate) use context::{LastVerification, NodeState, SidecarContext, agent_tls_client};
+pub(crate) use context::{LastVerification, NodeState, SidecarContext, agent_tls_client, peer_agent};
 pub(crate) use node_configs::{config_tool, read_configs};
 pub(crate) use order_progress::{CertificateOrder, OrderProgress, RebalanceOrder};
 pub(crate) use peer_snapshots::peer_snapshots;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent::context::{SidecarContext, agent_tls_client};
-use crate::agent_api::{AgentTarget, fetch_status};
+use crate::agent::context::{SidecarContext, agent_tls_client, peer_agent};
+use crate::agent_api::fetch_status;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::program::run_concurrently;
@@ -29,7 +29,7 @@ pub(crate) async fn peer_snapshots<T: Send + 'static>(
     let cluster = context.controllers();
     let target_of = |node_id| {
         let node = cluster.nodes.iter().find(|node| node.node_id == node_id)?;
-        AgentTarget::between_nodes(&context.inputs.as_ref()?.cluster, node, client.as_ref()?.as_ref())
+        peer_agent(context, node, client.as_ref()?.as_ref())
     };
 
     let queries = node_ids.iter().copied().filter(|id| *id != context.channels.node_id).map(|node_id| {

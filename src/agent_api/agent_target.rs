@@ -15,8 +15,9 @@ use crate::pki::TlsClient;
 pub enum AgentTarget {
     /// Directly, without TLS: `host:port`.
     Direct(String),
-    /// Directly, with TLS. The agent must present the certificate of its node.
-    Tls { address: String, tls: Box<EndpointTls> },
+    /// From another node. With `tls`, the agent must present the certificate of its node. After a change of
+    /// `agent.port`, a pod that has restarted refuses the connection to `address`, and listens on `next_port`.
+    Peer { address: String, next_port: Option<u16>, tls: Option<Box<EndpointTls>> },
     /// Through a port-forward, which also reaches the pod's loopback address. `api` has the pod's namespace.
     PortForward { api: ApiClient, pod: String, port: u16 },
     /// No connection is possible: the agent is not running, for this reason of the API server.
@@ -27,31 +28,26 @@ impl AgentTarget {
     /// The address of the agent of `node`, for another node. If the controller listeners use TLS, so do the agents,
     /// with the same certificate; `client` is the TLS client for it. An exception is a broker with a mounted client
     /// certificate that has no DNS names: its agent is called without TLS. `None` if the node has no address.
-    pub fn between_nodes(cluster: &Cluster, node: &ClusterNode, client: Option<&TlsClient>) -> Option<Self> {
+    pub fn between_nodes(
+        cluster: &Cluster,
+        node: &ClusterNode,
+        next_port: Option<u16>,
+        client: Option<&TlsClient>,
+    ) -> Option<Self> {
         let address = address::read_address(cluster, node).ok()?;
         let certificate = cluster.agent_certificate();
         let host = certificate.and_then(|certificate| cluster::node_specific_name(cluster, node, certificate));
-        let Some((client, host)) = client.zip(host) else { return Some(Self::Direct(address)) };
-        Some(Self::Tls { address, tls: Box::new(EndpointTls::new(client.clone(), &host.to_string())?) })
-    }
-
-    /// Another port of the same host or pod.
-    pub fn with_port(mut self, other: u16) -> Self {
-        match &mut self {
-            Self::Direct(address) | Self::Tls { address, .. } => {
-                let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-                *address = format!("{host}:{other}");
-            }
-            Self::PortForward { port, .. } => *port = other,
-            Self::NotRunning { .. } => {}
-        }
-        self
+        let tls = match client.zip(host) {
+            Some((client, host)) => Some(Box::new(EndpointTls::new(client.clone(), &host.to_string())?)),
+            None => None,
+        };
+        Some(Self::Peer { address, next_port, tls })
     }
 
     /// The `Host` header for a request to this address.
     pub fn host(&self) -> String {
         match self {
-            Self::Direct(address) | Self::Tls { address, .. } => address.clone(),
+            Self::Direct(address) | Self::Peer { address, .. } => address.clone(),
             Self::PortForward { port, .. } => format!("localhost:{port}"),
             Self::NotRunning { .. } => "localhost".to_owned(),
         }
@@ -61,7 +57,7 @@ impl AgentTarget {
 impl fmt::Display for AgentTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Direct(address) | Self::Tls { address, .. } => f.write_str(address),
+            Self::Direct(address) | Self::Peer { address, .. } => f.write_str(address),
             Self::PortForward { pod, port, .. } => write!(f, "port {port} of pod {pod}"),
             Self::NotRunning { pod, .. } => write!(f, "pod {pod}"),
         }
@@ -81,8 +77,12 @@ mod tests {
         let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
         let ca = testing::root("ca");
         let client = tls_client(&ca.private_key(), [&ca.certificate], std::slice::from_ref(&ca.certificate)).unwrap();
-        let target = AgentTarget::between_nodes(&cluster, &cluster.nodes(Some("prod"))[0], Some(&client));
-        let name = if let Some(AgentTarget::Tls { tls, .. }) = &target { Some(tls.server_name.to_str()) } else { None };
+        let target = AgentTarget::between_nodes(&cluster, &cluster.nodes(Some("prod"))[0], None, Some(&client));
+        let name = if let Some(AgentTarget::Peer { tls: Some(tls), .. }) = &target {
+            Some(tls.server_name.to_str())
+        } else {
+            None
+        };
         assert_eq!(name.as_deref(), Some("events-0.events.prod.svc.cluster.local"), "{target:?}");
     }
 }

@@ -11,6 +11,7 @@ use hyper::{Method, Request, StatusCode, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
@@ -19,10 +20,11 @@ use crate::agent_api::orders::{OrderAcceptedBody, OrderKind, SCALE_DOWN_PATH, Sc
 use crate::agent_api::recovery::MAX_RECOVERY_BYTES;
 use crate::agent_api::routes;
 use crate::agent_api::routes::{CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH};
-use crate::base::network::{ByteStream, DialError, RefusalBody, connect_tcp};
+use crate::base::network::{ByteStream, DialError, RefusalBody, connect_tcp, host_and_port};
 use crate::base::reporting::BoundedText;
 use crate::base::{ErrorClass, HasReason, Reason, ReportedError, error_chain, network};
 use crate::clients::{MAX_CLIENTS_BYTES, NodeClients};
+use crate::cluster::host_port;
 use crate::health;
 use crate::health::{
     CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES,
@@ -370,8 +372,10 @@ async fn send_request(
                 let stream = connect_tcp(address, deadline).await.map_err(AgentError::Unreachable)?;
                 exchange(target, stream, request, max_bytes).await
             }
-            AgentTarget::Tls { address, tls } => {
-                let stream = connect_tcp(address, deadline).await.map_err(AgentError::Unreachable)?;
+            AgentTarget::Peer { address, next_port, tls } => {
+                let stream = connect_to_peer(address, *next_port, deadline).await.map_err(AgentError::Unreachable)?;
+                let Some(tls) = tls else { return exchange(target, stream, request, max_bytes).await };
+
                 let (config, _) = tls.client.handshake();
                 let verified = TlsConnector::from(config).connect(tls.server_name.clone(), stream).await;
                 let not_verified = |source| AgentError::NotAuthenticated { address: address.clone(), source };
@@ -393,6 +397,16 @@ async fn send_request(
     };
     let timed_out = |_| AgentError::TimedOut { address: target.to_string() };
     timeout_at(deadline, response).await.map_err(timed_out)?
+}
+
+async fn connect_to_peer(address: &str, next_port: Option<u16>, deadline: Instant) -> Result<TcpStream, DialError> {
+    match (connect_tcp(address, deadline).await, next_port) {
+        (Err(DialError::ConnectionRefused { .. }), Some(port)) => {
+            let (host, _) = host_and_port(address)?;
+            connect_tcp(&host_port(host, port), deadline).await
+        }
+        (connected, _) => connected,
+    }
 }
 
 async fn exchange(

@@ -277,12 +277,30 @@ fn agent_presents_its_leaf_to_peers() {
             (&ours, "kafka-1.kafka", Err("AgentNotAuthenticated")),
             (&other, "kafka-0.kafka", Err("AgentNotAuthenticated")),
         ] {
-            let target = AgentTarget::Tls { address: address.to_string(), tls: Box::new(trusted.client(None, name)) };
+            let tls = Some(Box::new(trusted.client(None, name)));
+            let target = AgentTarget::Peer { address: address.to_string(), next_port: None, tls };
             let status = agent_api::fetch_status(&target, tokio::time::Instant::now() + LONG_TIMEOUT).await;
             assert_eq!(status.map(drop).map_err(|error| error.reason().name()), want, "{name}");
         }
         // The kubelet and people use the same port without TLS.
         assert!(probe(address, "/livez").await.starts_with("200 "));
+    }));
+}
+
+#[test]
+fn restarted_peer_is_found_on_the_next_port() {
+    // A socket that does not listen refuses connections, and keeps other tests from its port.
+    let former = tokio::net::TcpSocket::new_v4().unwrap();
+    former.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let (_publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
+    let (orders, _taken) = mpsc::channel(1);
+
+    run(with_agent(serving(snapshots, orders), async |address, _| {
+        for (next_port, want) in [(None, false), (Some(address.port()), true)] {
+            let target = AgentTarget::Peer { address: former.local_addr().unwrap().to_string(), next_port, tls: None };
+            let status = agent_api::fetch_status(&target, tokio::time::Instant::now() + LONG_TIMEOUT).await;
+            assert_eq!(status.is_ok(), want, "{status:?}");
+        }
     }));
 }
 
@@ -293,7 +311,8 @@ fn only_a_stop_is_taken_from_a_peer_without_tls() {
     let (orders, _taken) = mpsc::channel(1);
     let (serve_tls, peer_tls) = watch::channel(None);
     run(with_agent(AgentServerContext { peer_tls, ..serving(snapshots, orders) }, async |address, _| {
-        let target = AgentTarget::Tls { address: address.to_string(), tls: Box::new(ca.client(None, "kafka-0.kafka")) };
+        let tls = Some(Box::new(ca.client(None, "kafka-0.kafka")));
+        let target = AgentTarget::Peer { address: address.to_string(), next_port: None, tls };
         let deadline = tokio::time::Instant::now() + LONG_TIMEOUT;
         let fetch = async || {
             let status = agent_api::fetch_peer_status(&target, deadline).await.map_err(|error| error.reason());

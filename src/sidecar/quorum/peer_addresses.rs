@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::agent::{SidecarContext, agent_tls_client};
+use crate::agent::{SidecarContext, agent_tls_client, peer_agent};
 use crate::agent_api::{AgentTarget, fetch_peer_status};
 use crate::base::network::resolve_address;
 use crate::cluster::ClusterNode;
@@ -35,13 +35,12 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 impl PeerAddresses {
     /// Looks up the names of the peers that have `responded`, unless that was done a short time ago.
     pub(crate) async fn refresh(&mut self, context: &SidecarContext, queried: &[ClusterNode], responded: &[NodeId]) {
-        let Some(inputs) = &context.inputs else { return };
         let now = Instant::now();
         for node in queried {
             if !responded.contains(&node.node_id) {
                 self.0.entry(node.node_id).and_modify(|last| last.refresh_at = now);
             } else if self.0.get(&node.node_id).is_none_or(|last| last.refresh_at <= now)
-                && let Some(target) = AgentTarget::between_nodes(&inputs.cluster, node, None)
+                && let Some(target) = peer_agent(context, node, None)
                 && let Ok([address, ..]) = resolve_address(&target.host(), now + TIMEOUT).await.as_deref()
             {
                 self.0.insert(node.node_id, LastAddress { address: *address, refresh_at: now + REFRESH_INTERVAL });
@@ -59,8 +58,8 @@ impl PeerAddresses {
         let deadline = Instant::now() + TIMEOUT;
         let queries = peers.iter().filter_map(|node| {
             let node_id = node.node_id;
-            let mut target = AgentTarget::between_nodes(&context.inputs.as_ref()?.cluster, node, client.as_ref())?;
-            if let AgentTarget::Direct(address) | AgentTarget::Tls { address, .. } = &mut target {
+            let mut target = peer_agent(context, node, client.as_ref())?;
+            if let AgentTarget::Peer { address, .. } = &mut target {
                 *address = self.0.get(&node_id)?.address.to_string();
             }
             Some(async move {

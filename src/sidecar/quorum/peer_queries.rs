@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client};
+use crate::agent::{ClusterEndpoints, SidecarContext, agent_tls_client, peer_agent};
 use crate::agent_api;
-use crate::agent_api::{AgentError, AgentTarget};
+use crate::agent_api::AgentError;
 use crate::base::network::DialError;
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain, steady_now};
@@ -86,29 +86,16 @@ async fn query_agents(
     peers: &[ClusterNode],
     deadline: Instant,
 ) -> Vec<Result<AgentResponse, String>> {
-    let Some(inputs) = &context.inputs else { return Vec::new() };
     let client = agent_tls_client(context).map_err(|error| error.message);
-    let next_port = context.controllers().next_agent_port;
 
     let queries = peers.iter().map(|node| {
         let target = client.clone().and_then(|client| {
-            let target = AgentTarget::between_nodes(&inputs.cluster, node, client.as_ref());
+            let target = peer_agent(context, node, client.as_ref());
             target.ok_or_else(|| "the settings give its agent no valid address".to_owned())
         });
-        async move { Ok(query_agent(target?, next_port, deadline).await) }
+        async move { Ok(agent_api::fetch_peer_status(&target?, deadline).await) }
     });
     run_concurrently(peers.len(), queries).await
-}
-
-/// After a change of `agent.port`, the pods that have restarted listen on `next_port`.
-async fn query_agent(target: AgentTarget, next_port: Option<u16>, deadline: Instant) -> AgentResponse {
-    let response = agent_api::fetch_peer_status(&target, deadline).await;
-    match next_port {
-        Some(port) if response.as_ref().is_err_and(is_refused) => {
-            agent_api::fetch_peer_status(&target.with_port(port), deadline).await
-        }
-        Some(_) | None => response,
-    }
 }
 
 impl PeerReports {

@@ -7,8 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::agent::{SidecarContext, agent_tls_client};
-use crate::agent_api::AgentTarget;
+use crate::agent::{SidecarContext, agent_tls_client, peer_agent};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::certificates::{
@@ -176,7 +175,7 @@ impl RenewalExecutor {
         nodes.retain(|node| inputs.cluster.certificates_of(node).iter().any(|one| one.name == name));
         let observations = nodes.iter().map(|node| {
             let endpoints = endpoints(&inputs.cluster, name, node, &client);
-            let target = AgentTarget::between_nodes(&inputs.cluster, node, agents.as_ref());
+            let target = peer_agent(context, node, agents.as_ref());
             let (pod, name, known) = (node.pod.to_string(), name.to_owned(), known.clone());
             async move {
                 let status = async {

@@ -94,7 +94,10 @@ pub(crate) async fn find_removed(
 /// neither serve nor stop (`STALE_BROKER_EPOCH`). While Kafka starts, only the agent listens.
 pub(crate) async fn has_stopped(context: &SidecarContext, address: &str) -> bool {
     let (Some((host, _)), Some(inputs)) = (address.rsplit_once(':'), &context.inputs) else { return false };
-    for address in [address.to_owned(), format!("{host}:{}", inputs.cluster.agent.port)] {
+    let agent_ports = [Some(inputs.cluster.agent.port), context.controllers().next_agent_port];
+    let agents = agent_ports.into_iter().flatten().map(|port| format!("{host}:{port}"));
+
+    for address in [address.to_owned()].into_iter().chain(agents) {
         let connected = connect_tcp(&address, Instant::now() + CONNECT_TIMEOUT).await;
         if !connected.is_err_and(|error| error.is_peer_absent()) {
             return false;
