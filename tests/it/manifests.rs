@@ -213,7 +213,7 @@ fn explain_takes_the_settings_from_manifests() {
     assert!(both.contains("has 2 ConfigMaps with settings; want one"), "{both}");
 }
 
-/// A row of the table in docs/SECURITY.md for each right that the manifests give.
+/// A row of the table in docs/reference/permissions.md for each right that the manifests give.
 #[test]
 fn the_documented_rights_are_those_of_the_manifests() {
     let words = |list: &Value| {
@@ -239,7 +239,7 @@ fn the_documented_rights_are_those_of_the_manifests() {
             }
         }
     }
-    let documented = fs::read_to_string("docs/SECURITY.md").unwrap();
+    let documented = fs::read_to_string("docs/reference/permissions.md").unwrap();
     let documented = documented.lines().filter(|line| line.starts_with("| kraftlet-"));
     given.sort();
     let mut documented: Vec<&str> = documented.collect();
