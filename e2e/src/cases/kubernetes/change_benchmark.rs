@@ -3,10 +3,11 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::bench::BenchmarkFigure;
-use crate::cases::kubernetes::rotation_benchmark::{CommandCost, load_events};
+use crate::cases::kubernetes::rotation_benchmark::CommandCost;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::{bench, wait};
 
@@ -68,7 +69,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// From the start of `helm upgrade` until the line of `status` with this beginning confirms the change.
 fn commit(kafka: &KafkaPods<'_>, cost: &mut CommandCost, settings: &Value, beginning: &str) -> Result<()> {
-    let earlier_events = load_events(kafka)?.len();
+    let since = Timestamp::now();
     let begun = Instant::now();
     kafka.upgrade_chart(&[&json!({"settings": settings}).to_string()])?;
 
@@ -78,5 +79,5 @@ fn commit(kafka: &KafkaPods<'_>, cost: &mut CommandCost, settings: &Value, begin
             status.clone()
         })
     })?;
-    cost.record(kafka, begun.elapsed(), earlier_events)
+    cost.record(kafka, begun.elapsed(), since)
 }

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use jiff::Timestamp;
 
 use crate::bench;
 use crate::bench::{BenchmarkFigure, percentile};
@@ -99,7 +100,7 @@ fn prepare_round(kafka: &KafkaPods<'_>) -> Result<()> {
 impl CommandCost {
     /// The log of the case gets each line of the command with its time, which shows where the command waits.
     pub(super) fn measure(&mut self, kafka: &KafkaPods<'_>, arguments: &[&str]) -> Result<()> {
-        let earlier_events = load_events(kafka)?.len();
+        let since = Timestamp::now();
         let log = kafka.context.folder.join("plugin.log");
         let mut command = kafka.plugin(arguments);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(append_to(&log)?);
@@ -117,19 +118,24 @@ impl CommandCost {
             std::fs::read_to_string(log)?,
         )?;
         kafka.expect_healthy()?;
-        self.record(kafka, duration, earlier_events)
+        self.record(kafka, duration, since)
     }
 
-    /// Adds one run, with the events of the clients after the first `earlier_events`.
-    pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, earlier_events: usize) -> Result<()> {
+    /// Adds one run, with the events of the clients `since` its start. A record that was sent before does not count: the
+    /// first ones of a new topic can wait for ten seconds.
+    pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, since: Timestamp) -> Result<()> {
         self.seconds.push(duration.as_secs_f64());
-        for event in load_events(kafka)?.iter().skip(earlier_events) {
+        for event in load_events(kafka)?.iter().filter(|event| event.at >= since) {
             match event.kind {
                 WorkloadEventKind::Leader | WorkloadEventKind::PartitionLeader => self.leader_changes += 1,
-                WorkloadEventKind::Slow if event.detail.parse::<u64>()? > self.slowest_ms => {
-                    self.slowest_ms = event.detail.parse()?
+                WorkloadEventKind::Slow => {
+                    let wait_ms = event.detail.parse()?;
+                    let sent_at = event.at - Duration::from_millis(wait_ms);
+                    if sent_at < since || wait_ms <= self.slowest_ms {
+                        continue;
+                    }
+                    self.slowest_ms = wait_ms;
                 }
-                WorkloadEventKind::Slow => continue,
                 _ => {}
             }
             kafka.context.note(format_args!("{event:?}"));
@@ -149,6 +155,6 @@ impl CommandCost {
     }
 }
 
-pub(super) fn load_events(kafka: &KafkaPods<'_>) -> Result<Vec<WorkloadEvent>> {
+fn load_events(kafka: &KafkaPods<'_>) -> Result<Vec<WorkloadEvent>> {
     parse_events(&kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?)
 }
