@@ -6,7 +6,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cases::old_disk::restorable_cluster::{RECORDS, RestorableCluster, TOPIC};
+use crate::cases::old_disk::restorable_cluster::RestorableCluster;
 use crate::cluster::files;
 use crate::cluster::settings::SmallLayout;
 use crate::cluster::spec::QuorumType::{Dynamic, Static};
@@ -59,7 +59,7 @@ fn one_old_voter(case: &mut RestorableCluster<'_>) -> Result<()> {
     case.check_records()
 }
 
-/// The same steps lose the records if `init` cannot know. The surviving agent reports that.
+/// The same steps lose records if `init` cannot know. The surviving agent reports that.
 fn without_the_record(case: &mut RestorableCluster<'_>) -> Result<()> {
     let context = case.context;
     go_back_in_time(case)?;
@@ -80,8 +80,7 @@ fn without_the_record(case: &mut RestorableCluster<'_>) -> Result<()> {
     context.eventually("a new pod ends the report", || {
         agent.check_response_contains("/v1/safe-to-stop", "\"safe\": true")
     })?;
-    let consumed = format!("{:?}", cluster.client()?.consume(TOPIC, RECORDS));
-    context.verify_observed("the records are lost", consumed.contains("the consumed records differ"), &consumed)
+    case.check_later_topic_is_lost()
 }
 
 fn two_old_voters(case: &mut RestorableCluster<'_>) -> Result<()> {

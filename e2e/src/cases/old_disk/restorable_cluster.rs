@@ -22,6 +22,7 @@ use crate::cluster::recovery::RecoveryProcesses;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, dynamic_quorum_settings, small_cluster};
 use crate::cluster::spec::QuorumType;
 use crate::harness::case::CaseContext;
+use crate::kraftlet_client::KraftletClient;
 use crate::process::{ProcessOutput, output_of};
 use crate::wait;
 
@@ -35,8 +36,8 @@ pub(super) struct RestorableCluster<'a> {
 }
 
 /// It has a replica on each broker, and no records at first.
-pub(super) const TOPIC: &str = "orders";
-pub(super) const RECORDS: u32 = 300;
+const TOPIC: &str = "orders";
+const RECORDS: u32 = 300;
 
 /// It is created together with the records.
 const LATER_TOPIC: &str = "invoices";
@@ -84,6 +85,17 @@ impl<'a> RestorableCluster<'a> {
             self.context.verify_that(&format!("{topic} has all {RECORDS} records"), consumed)?;
         }
         Ok(())
+    }
+
+    /// The records of the first topic can survive, if Kafka leaves its partitions to the broker that has them.
+    pub(super) fn check_later_topic_is_lost(&self) -> Result<()> {
+        let broker = self.nodes.cluster.first_broker()?;
+        let client = KraftletClient::read(&broker.store_folder())?;
+        let partitions = wait::until("Kafka lists its topics", || client.topics(&broker.listener_at(9091)?))?;
+
+        let exists = |topic| partitions.iter().any(|line| line.starts_with(topic));
+        let is_lost = exists(TOPIC) && !exists(LATER_TOPIC);
+        self.context.verify_observed("the later topic is lost", is_lost, partitions.join("; "))
     }
 
     pub(super) fn take_snapshots(&self, pods: &[&str]) -> Result<()> {
