@@ -130,6 +130,20 @@ fn node_with_the_most_failed_links_is_named() {
 }
 
 #[test]
+fn way_to_stop_is_shown_only_while_the_peers_reach_each_other() {
+    for failure in [Reason::PeerUnreachable, Reason::PeerNotResponding] {
+        let proxied = three_nodes();
+        let report = || format!("{:#}", json!(findings(&proxied, 1)));
+
+        fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], failure, None);
+        assert!(report().contains("kubectl cordon worker-1 && kubectl delete pod events-1"), "{}", report());
+
+        fail_links(&proxied, &[(0, 2)], failure, None);
+        assert!(!report().contains("kubectl cordon"), "{}", report());
+    }
+}
+
+#[test]
 fn node_with_another_ca_is_no_fault_of_the_network() {
     let proxied = three_nodes();
     add_consequence(&proxied);

@@ -100,7 +100,8 @@ pub fn compare_links(
         let has_other_ca = own.iter().all(|link| link.fault == LinkFault::UnknownCa);
         let finding = if has_other_ca { ca_finding(node, &own) } else { network_finding(node, &own, now) };
 
-        let is_only_fault = findings.is_empty() && failed.is_empty() && own.len() > 1;
+        let is_of_node = |other: &DoctorFinding| other.pod == finding.pod;
+        let is_only_fault = findings.iter().all(is_of_node) && failed.is_empty() && own.len() > 1;
         let can_move = is_only_fault && finding.reason == Reason::NodeCutOff;
         findings.push(if can_move { finding.with_evidence_lines(node.move_hint(pods)) } else { finding });
     }
