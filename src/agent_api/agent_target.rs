@@ -57,7 +57,8 @@ impl AgentTarget {
 impl fmt::Display for AgentTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Direct(address) | Self::Peer { address, .. } => f.write_str(address),
+            Self::Direct(address) | Self::Peer { address, next_port: None, .. } => f.write_str(address),
+            Self::Peer { address, next_port: Some(port), .. } => write!(f, "{address} (or its new port {port})"),
             Self::PortForward { pod, port, .. } => write!(f, "port {port} of pod {pod}"),
             Self::NotRunning { pod, .. } => write!(f, "pod {pod}"),
         }

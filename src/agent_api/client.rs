@@ -161,7 +161,9 @@ pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Resul
         Err(error) if error.is_from_port_without_tls() => error,
         result => return result,
     };
-    let without_tls = AgentTarget::Direct(target.to_string());
+    let AgentTarget::Peer { address, next_port, .. } = target.clone() else { return Err(error) };
+
+    let without_tls = AgentTarget::Peer { address, next_port, tls: None };
     match fetch(&without_tls, request(), health::parse_peer_status, deadline).await {
         Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
             Ok(PeerStatus::of_shutdown(shutdown))
@@ -378,7 +380,7 @@ async fn send_request(
 
                 let (config, _) = tls.client.handshake();
                 let verified = TlsConnector::from(config).connect(tls.server_name.clone(), stream).await;
-                let not_verified = |source| AgentError::NotAuthenticated { address: address.clone(), source };
+                let not_verified = |source| AgentError::NotAuthenticated { address: target.to_string(), source };
                 exchange(target, verified.map_err(not_verified)?, request, max_bytes).await
             }
             AgentTarget::PortForward { api, pod, port } => {
