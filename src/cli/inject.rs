@@ -12,7 +12,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, Severity, TextEncoding, decode_text, yaml};
+use crate::base::{HasReason, Reason, Severity, TextEncoding, decode_text, disk, yaml};
 use crate::inject::{InjectionConfig, ManifestFileResult, ManifestInputs, Reinjection};
 use crate::program::{CommandError, Exit, print_note};
 use crate::{inject, node, pki};
@@ -142,10 +142,10 @@ fn read(file: &Path) -> Result<String, CommandError> {
         // The file may be a pipe: `kraftlet inject -f <(helm template …)`.
         std::fs::File::open(file).and_then(read_limited)
     };
-    let bytes = Zeroizing::new(bytes.map_err(|error| {
+    let bytes = bytes.map_err(|error| {
         let exit = if error.kind() == io::ErrorKind::NotFound { Exit::Usage } else { Exit::ActionRequired };
         unreadable(exit, &error)
-    })?);
+    })?;
     match decode_text(&bytes) {
         Ok(text) => Ok(text.into_owned()),
         // kubectl reads such a file too. Mostly it is in Latin-1, and the bytes are in a comment.
@@ -161,10 +161,9 @@ fn read(file: &Path) -> Result<String, CommandError> {
 }
 
 /// A longer file is an error. Without its end, some manifests would be missing in the output.
-fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let length = source.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    if length as u64 > MAX_BYTES {
+fn read_limited(source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    let bytes = disk::read_up_to(source, 0, MAX_BYTES + 1)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(io::Error::other(format!("it has more than {MAX_BYTES} bytes")));
     }
     Ok(bytes)
@@ -176,7 +175,7 @@ mod tests {
 
     #[test]
     fn long_input_is_refused_and_not_cut() {
-        assert_eq!(read_limited(&b"a: b"[..]).unwrap(), b"a: b");
+        assert_eq!(*read_limited(&b"a: b"[..]).unwrap(), b"a: b");
         assert!(read_limited(io::repeat(b'a')).is_err());
     }
 }

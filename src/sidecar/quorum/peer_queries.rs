@@ -86,8 +86,11 @@ async fn query_agents(
     peers: &[ClusterNode],
     deadline: Instant,
 ) -> Vec<Result<AgentResponse, String>> {
-    let client = agent_tls_client(context).map_err(|error| error.message);
+    if peers.is_empty() {
+        return Vec::new();
+    }
 
+    let client = agent_tls_client(context).map_err(|error| error.message);
     let queries = peers.iter().map(|node| {
         let target = client.clone().and_then(|client| {
             let target = peer_agent(context, node, client.as_ref());

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::agent::SidecarContext;
 use crate::base::network::{connect_tcp, host_and_port};
+use crate::cluster::host_port;
 use crate::kafka::{
     ConnectionError, Endpoint, EndpointType, KafkaConnection, ListedBroker, MetadataVersion, NodeId,
     UnlimitedRegistration, default_levels,
@@ -93,9 +94,11 @@ pub(crate) async fn find_removed(
 /// A broker that is starting or is cut off from the controllers is fenced as well. Without its registration it could
 /// neither serve nor stop (`STALE_BROKER_EPOCH`). While Kafka starts, only the agent listens.
 pub(crate) async fn has_stopped(context: &SidecarContext, address: &str) -> bool {
-    let (Some((host, _)), Some(inputs)) = (address.rsplit_once(':'), &context.inputs) else { return false };
+    let Some(inputs) = &context.inputs else { return false };
+    let Ok((host, _)) = host_and_port(address) else { return false };
+
     let agent_ports = [Some(inputs.cluster.agent.port), context.controllers().next_agent_port];
-    let agents = agent_ports.into_iter().flatten().map(|port| format!("{host}:{port}"));
+    let agents = agent_ports.into_iter().flatten().map(|port| host_port(host, port));
 
     for address in [address.to_owned()].into_iter().chain(agents) {
         let connected = connect_tcp(&address, Instant::now() + CONNECT_TIMEOUT).await;
