@@ -121,6 +121,9 @@
 //! 8. Kafka continues to run if the sidecar ends.
 //! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another agent,
 //!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
+//! 10. The agent shortens a retention only to a value that a changed line of the settings names. That covers time, bytes,
+//!     local retention and the cleanup policy. A removal that would shorten one waits for the pod's restart, and a key
+//!     whose line is unchanged gets no other value (`src/operations/properties/next_value.rs`).
 //!
 //! # From a pod to its injection
 //!

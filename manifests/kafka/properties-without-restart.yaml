@@ -1,76 +1,28 @@
 # Generated from the code: KRAFTLET_UPDATE_REFERENCE=1 cargo test reference
-# The first release of Kafka in which a change of a property restarts no broker, and no dedicated controller.
-background.threads: {broker: "3.7", controller: "3.7"}
-compression.gzip.level: {broker: "3.8", controller: "3.8"}
-compression.lz4.level: {broker: "3.8", controller: "3.8"}
-compression.type: {broker: "3.7", controller: "3.7"}
-compression.zstd.level: {broker: "3.8", controller: "3.8"}
-errors.deadletterqueue.auto.create.topics.enable: {broker: "4.4", controller: "4.4"}
-errors.deadletterqueue.topic.name.prefix: {broker: "4.4", controller: "4.4"}
-follower.fetch.last.tiered.offset.enable: {broker: "4.3", controller: "4.3"}
-group.consumer.assignment.interval.ms: {broker: "4.3", controller: "4.3"}
-group.consumer.assignor.offload.enable: {broker: "4.4", controller: "4.4"}
-group.coordinator.cached.buffer.max.bytes: {broker: "4.3", controller: "4.3"}
-group.share.assignment.interval.ms: {broker: "4.3", controller: "4.3"}
-group.share.assignor.offload.enable: {broker: "4.4", controller: "4.4"}
-group.streams.assignment.interval.ms: {broker: "4.3", controller: "4.3"}
-group.streams.assignor.offload.enable: {broker: "4.4", controller: "4.4"}
-log.cleaner.backoff.ms: {broker: "3.7", controller: "3.7"}
-log.cleaner.dedupe.buffer.size: {broker: "3.7", controller: "3.7"}
-log.cleaner.delete.retention.ms: {broker: "3.7", controller: "3.7"}
-log.cleaner.io.buffer.load.factor: {broker: "3.7", controller: "3.7"}
-log.cleaner.io.buffer.size: {broker: "3.7", controller: "3.7"}
-log.cleaner.io.max.bytes.per.second: {broker: "3.7", controller: "3.7"}
-log.cleaner.max.compaction.lag.ms: {broker: "3.7", controller: "3.7"}
-log.cleaner.min.cleanable.ratio: {broker: "3.7", controller: "3.7"}
-log.cleaner.min.compaction.lag.ms: {broker: "3.7", controller: "3.7"}
-log.cleaner.threads: {broker: "3.7", controller: "3.7"}
-log.cleanup.policy: {broker: "3.7", controller: "3.7"}
-log.flush.interval.messages: {broker: "3.7", controller: "3.7"}
-log.flush.interval.ms: {broker: "3.7", controller: "3.7"}
-log.index.interval.bytes: {broker: "3.7", controller: "3.7"}
-log.index.size.max.bytes: {broker: "3.7", controller: "3.7"}
-log.local.retention.bytes: {broker: "3.7", controller: "3.7"}
-log.local.retention.ms: {broker: "3.7", controller: "3.7"}
-log.message.downconversion.enable: {broker: "3.7", controller: "3.7"}
-log.message.timestamp.after.max.ms: {broker: "3.7", controller: "3.7"}
-log.message.timestamp.before.max.ms: {broker: "3.7", controller: "3.7"}
-log.message.timestamp.difference.max.ms: {broker: "3.7", controller: "3.7"}
-log.message.timestamp.type: {broker: "3.7", controller: "3.7"}
-log.preallocate: {broker: "3.7", controller: "3.7"}
-log.remote.copy.lag.bytes: {broker: "4.4", controller: "4.4"}
-log.remote.copy.lag.ms: {broker: "4.4", controller: "4.4"}
-log.retention.bytes: {broker: "3.7", controller: "3.7"}
-log.retention.hours: {broker: "3.7", controller: "3.7"}
-log.retention.minutes: {broker: "3.7", controller: "3.7"}
-log.retention.ms: {broker: "3.7", controller: "3.7"}
-log.roll.hours: {broker: "3.7", controller: "3.7"}
-log.roll.jitter.hours: {broker: "3.7", controller: "3.7"}
-log.roll.jitter.ms: {broker: "3.7", controller: "3.7"}
-log.roll.ms: {broker: "3.7", controller: "3.7"}
-log.segment.bytes: {broker: "3.7", controller: "3.7"}
-log.segment.delete.delay.ms: {broker: "3.7", controller: "3.7"}
-max.connection.creation.rate: {broker: "3.7", controller: "4.3"}
-max.connections: {broker: "3.7", controller: "4.3"}
-max.connections.per.ip: {broker: "3.7", controller: "4.3"}
-max.connections.per.ip.overrides: {broker: "3.7", controller: "4.3"}
-max.decompressed.message.bytes: {broker: "4.4", controller: "4.4"}
-message.max.bytes: {broker: "3.7", controller: "3.7"}
-min.insync.replicas: {broker: "3.7", controller: "3.7"}
-num.io.threads: {broker: "3.7", controller: "4.3"}
-num.network.threads: {broker: "3.7", controller: "4.3"}
-num.recovery.threads.per.data.dir: {broker: "3.7", controller: "3.7"}
-num.replica.fetchers: {broker: "3.7", controller: "3.7"}
-producer.id.expiration.ms: {broker: "3.7", controller: "3.7"}
-remote.fetch.max.wait.ms: {broker: "3.8", controller: "3.8"}
-remote.list.offsets.request.timeout.ms: {broker: "4.0", controller: "4.0"}
-remote.log.index.file.cache.total.size.bytes: {broker: "3.7", controller: "3.7"}
-remote.log.manager.copier.thread.pool.size: {broker: "4.0", controller: "4.0"}
-remote.log.manager.copy.max.bytes.per.second: {broker: "3.8", controller: "3.8"}
-remote.log.manager.expiration.thread.pool.size: {broker: "4.0", controller: "4.0"}
-remote.log.manager.fetch.max.bytes.per.second: {broker: "3.8", controller: "3.8"}
-remote.log.manager.follower.thread.pool.size: {broker: "4.2", controller: "4.2"}
-remote.log.reader.threads: {broker: "4.0", controller: "4.0"}
-share.coordinator.cached.buffer.max.bytes: {broker: "4.3", controller: "4.3"}
-transaction.partition.verification.enable: {broker: "3.7", controller: "3.7"}
-unclean.leader.election.enable: {broker: "3.7", controller: "4.3"}
+# A change of these properties restarts no pod.
+- compression.gzip.level
+- compression.lz4.level
+- compression.type
+- compression.zstd.level
+- log.cleaner.delete.retention.ms
+- log.cleaner.max.compaction.lag.ms
+- log.cleaner.min.cleanable.ratio
+- log.cleaner.min.compaction.lag.ms
+- log.cleanup.policy
+- log.local.retention.bytes
+- log.local.retention.ms
+- log.message.timestamp.after.max.ms
+- log.message.timestamp.before.max.ms
+- log.message.timestamp.type
+- log.retention.bytes
+- log.retention.ms
+- log.retention.minutes
+- log.retention.hours
+- log.roll.jitter.ms
+- log.roll.jitter.hours
+- log.roll.ms
+- log.roll.hours
+- log.segment.bytes
+- log.segment.delete.delay.ms
+- message.max.bytes
+- min.insync.replicas

@@ -68,6 +68,8 @@ pub(crate) struct NodeState {
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
     /// From the settings loop for the config loop. `None` if the settings are refused.
     pub properties: watch::Sender<Option<Arc<WantedProperties>>>,
+    /// The keys among them that the agent leaves to the next restart of the pod.
+    pub awaiting_restart: watch::Sender<Vec<&'static str>>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
     /// The certificates whose source may have a new CA, from the peer loop for the renewal loops.
@@ -100,6 +102,7 @@ impl NodeState {
             scale_down_policy: watch::Sender::default(),
             rights: watch::Sender::default(),
             properties: watch::Sender::default(),
+            awaiting_restart: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
             doubtful_certificates: watch::Sender::default(),
             own_vitals: Cell::default(),

@@ -1,7 +1,7 @@
 //! Dynamic configs that override lines of `server.properties`, and the commands that end this (KIP-226).
 //!
 //! They are records of the metadata log, so a restart does not remove them. A person may have set one on purpose, so
-//! it stays until the settings change that key (`src/operations/properties`).
+//! it stays unless a changed line replaces it (`src/operations/properties`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -10,6 +10,7 @@ use crate::base::reporting::BoundedText;
 use crate::base::{Finding, Reason, Severity};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
+use crate::cluster::retention::{RETENTION_TIME, is_retention};
 use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
 
 /// What a node reports, and the lines that it should use.
@@ -35,6 +36,13 @@ const TEMPORARY_KEYS: [&str; 3] =
 
 /// The beginnings of the keys of a listener's stores.
 const STORE_KEYS: [&str; 3] = ["ssl.keystore.", "ssl.truststore.", "ssl.key.password"];
+
+/// The durations that have several keys, each beginning with the smallest unit.
+const DURATIONS: [&[&str]; 3] = [
+    &[RETENTION_TIME, "log.retention.minutes", "log.retention.hours"],
+    &["log.roll.ms", "log.roll.hours"],
+    &["log.roll.jitter.ms", "log.roll.jitter.hours"],
+];
 
 /// Enough for a path.
 const MAX_VALUE_CHARS: usize = 80;
@@ -120,6 +128,10 @@ impl ConfigComparison<'_> {
                 self.tool.delete(self.node_id, dynamic.source, &self.store_keys(listener)),
                 is_other_store,
             )
+        } else if is_retention(&dynamic.key) && self.wanted.is_some() {
+            // After a deletion, each broker would use its file, which may be older than the line and keep less.
+            let value = in_smallest_unit(&line.key, line.value.as_ref()?);
+            (Reason::PropertyOverridden, self.tool.set(self.node_id, dynamic.source, &dynamic.key, &value), false)
         } else {
             (Reason::PropertyOverridden, self.tool.delete(self.node_id, dynamic.source, &dynamic.key), false)
         };
@@ -144,13 +156,23 @@ impl ConfigTool {
         command(&self.to_brokers, "--entity-default", &format!("--add-config {key}={value}"))
     }
 
+    /// The command that sets a value of the cluster, or of the node in this pod. The tool takes a list in brackets.
+    pub fn set(&self, node_id: NodeId, source: ConfigSource, key: &str, value: &str) -> String {
+        let is_list = value.is_empty() || value.contains(',');
+        let assignment = if is_list { format!("'{key}=[{value}]'") } else { format!("{key}={value}") };
+        self.alter(node_id, source, &format!("--add-config {assignment}"))
+    }
+
     /// The command that deletes values of the cluster, or of the node in this pod.
     pub fn delete(&self, node_id: NodeId, source: ConfigSource, keys: &str) -> String {
-        let change = format!("--delete-config {keys}");
+        self.alter(node_id, source, &format!("--delete-config {keys}"))
+    }
+
+    fn alter(&self, node_id: NodeId, source: ConfigSource, change: &str) -> String {
         if source == ConfigSource::Cluster {
-            command(&self.to_brokers, "--entity-default", &change)
+            command(&self.to_brokers, "--entity-default", change)
         } else {
-            command(&self.to_own_node, &format!("--entity-name {node_id}"), &change)
+            command(&self.to_own_node, &format!("--entity-name {node_id}"), change)
         }
     }
 }
@@ -177,13 +199,13 @@ fn dynamic_value(config: &NodeConfig) -> Option<&ConfigSynonym> {
 /// The key, and those of the same duration in larger units, which it overrides. Kafka lists them only as synonyms of the
 /// key in milliseconds (`ConfigHelper.configSynonyms`).
 pub fn keys_in_all_units(key: &str) -> Vec<String> {
-    let larger: &[&str] = match key {
-        "log.retention.ms" => &["minutes", "hours"],
-        "log.roll.ms" | "log.roll.jitter.ms" => &["hours"],
-        _ => &[],
-    };
-    let others = larger.iter().map(|unit| format!("{}{unit}", key.trim_end_matches("ms")));
-    [key.to_owned()].into_iter().chain(others).collect()
+    let units = DURATIONS.iter().find(|units| units.first() == Some(&key));
+    units.map_or_else(|| vec![key.to_owned()], |units| units.iter().copied().map(str::to_owned).collect())
+}
+
+/// The key in milliseconds for one of [`keys_in_all_units`], and otherwise the key itself.
+pub fn smallest_unit_key(key: &str) -> &str {
+    DURATIONS.iter().find(|units| units.contains(&key)).and_then(|units| units.first().copied()).unwrap_or(key)
 }
 
 /// The value of one of [`keys_in_all_units`] as a value of the first. Each negative retention means no limit.
@@ -265,6 +287,17 @@ mod tests {
         assert_eq!(overrides(ProcessRoles::Controller, &configs, None), []);
         let of_node = [config(MIN_INSYNC_REPLICAS, &[(Node, "=1"), (Cluster, "=2"), (File, "=2")])];
         check(&of_node, None, &["MinIsrOverridden! --entity-name 7 --delete-config min.insync.replicas"]);
+    }
+
+    #[test]
+    fn retention_is_set_and_not_left_to_an_older_file() {
+        let time = [config(RETENTION_TIME, &[(Cluster, "=-1"), (File, "log.retention.hours=1")])];
+        let set = "PropertyOverridden --entity-default --add-config log.retention.ms=7200000";
+        check(&time, Some("log.retention.hours=2"), &[set]);
+
+        let policy = [config("log.cleanup.policy", &[(Node, "=compact")])];
+        let set = "PropertyOverridden --entity-name 7 --add-config 'log.cleanup.policy=[compact,delete]'";
+        check(&policy, Some("log.cleanup.policy=compact,delete"), &[set]);
     }
 
     #[test]

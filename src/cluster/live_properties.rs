@@ -6,6 +6,7 @@ use crate::cluster::dynamic_configs::{in_smallest_unit, keys_in_all_units};
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::server_properties::ServerProperties;
 use crate::kafka;
 use crate::kafka::KafkaVersion;
 use crate::pki::Fingerprint;
@@ -13,16 +14,27 @@ use crate::pki::Fingerprint;
 /// The properties of one node according to the present settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WantedProperties {
-    pub lines: Vec<PropertyLine>,
-    pub live: LiveValues,
+    /// The release that runs.
+    pub version: KafkaVersion,
+    pub roles: ProcessRoles,
+    pub properties: ServerProperties,
+    /// For each key that may have a dynamic config of an agent.
+    pub values: BTreeMap<&'static str, WantedValue>,
     /// From [`live_revision`].
     pub revision: Fingerprint,
-    /// Whether Kafka was started with these lines.
-    pub has_current_file: bool,
 }
 
-/// The keys that the agent applies.
-pub type LiveValues = BTreeMap<&'static str, LiveValue>;
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WantedValue {
+    pub line: LiveValue,
+    /// In the file that Kafka was started with.
+    pub of_file: LiveValue,
+    /// Otherwise the agent only withdraws what 0.5.0 has set.
+    pub is_live: bool,
+    /// Whether the value comes from a changed line or from a restart of the pod, and not from a removal. Only then may it
+    /// shorten a retention.
+    pub is_ordered: bool,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LiveValue {
@@ -32,12 +44,38 @@ pub enum LiveValue {
     Derived(String),
     /// No line has the key.
     Default,
-    /// The line refers to a config provider, which Kafka has resolved at its start.
-    OfFile(String),
+    /// The line refers to a config provider, which Kafka resolves at its start.
+    Reference(String),
 }
 
-/// Plug-ins need their classes and options, and Kafka ignores a throttle in its file before 4.3.
-const EXCLUDED_KEYS: [&str; 5] = [
+/// The brokers' defaults for topics. All other keys restart the pods, so that one node tries a value first.
+const LIVE_KEYS: [&str; 22] = [
+    "compression.gzip.level",
+    "compression.lz4.level",
+    "compression.type",
+    "compression.zstd.level",
+    "log.cleaner.delete.retention.ms",
+    "log.cleaner.max.compaction.lag.ms",
+    "log.cleaner.min.cleanable.ratio",
+    "log.cleaner.min.compaction.lag.ms",
+    "log.cleanup.policy",
+    "log.local.retention.bytes",
+    "log.local.retention.ms",
+    "log.message.timestamp.after.max.ms",
+    "log.message.timestamp.before.max.ms",
+    "log.message.timestamp.type",
+    "log.retention.bytes",
+    "log.retention.ms",
+    "log.roll.jitter.ms",
+    "log.roll.ms",
+    "log.segment.bytes",
+    "log.segment.delete.delay.ms",
+    "message.max.bytes",
+    "min.insync.replicas",
+];
+
+/// The agents of 0.5.0 set all dynamic keys but these.
+const NEVER_SET: [&str; 5] = [
     "config.providers",
     "metric.reporters",
     "follower.replication.throttled.rate",
@@ -45,81 +83,101 @@ const EXCLUDED_KEYS: [&str; 5] = [
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
-/// The beginnings of the dynamic keys of which a dedicated controller uses its own value.
-const OF_CONTROLLERS: [&str; 4] =
-    ["max.connection", "num.io.threads", "num.network.threads", "unclean.leader.election.enable"];
+impl WantedProperties {
+    /// What a node wants before it has read the present settings. An agent that has restarted without its pod does not
+    /// know why a line is missing.
+    pub fn at_start(cluster: &Cluster, roles: ProcessRoles, file: &ServerProperties, is_new_pod: bool) -> Self {
+        let version = cluster.kafka_version;
+        let mut values = BTreeMap::new();
+        for key in keys_of_agents(version) {
+            let line = LiveValue::of(file.line_in_use(key));
+            let is_live = roles.is_broker() && live_keys(version).contains(&key);
+            values.insert(key, WantedValue { of_file: line.clone(), line, is_live, is_ordered: is_new_pod });
+        }
+        Self { version, roles, properties: file.clone(), values, revision: live_revision(cluster) }
+    }
+
+    /// Takes the `properties` that the `present` settings give this node.
+    pub fn update(&mut self, present: &Cluster, properties: ServerProperties) {
+        for (key, wanted) in &mut self.values {
+            let line = LiveValue::of(properties.line_in_use(key));
+            if properties.uses_new_line(key, &self.properties) {
+                wanted.is_ordered = true;
+            } else if line.text() != wanted.line.text() {
+                wanted.is_ordered = false;
+            }
+            wanted.line = line;
+        }
+        self.properties = properties;
+        self.revision = live_revision(present);
+    }
+
+    /// Whether Kafka was started with these values.
+    pub fn has_current_file(&self) -> bool {
+        self.values.values().all(WantedValue::is_in_file)
+    }
+}
+
+impl WantedValue {
+    pub fn is_in_file(&self) -> bool {
+        self.line.text() == self.of_file.text()
+    }
+}
 
 impl LiveValue {
+    pub(crate) fn of(line: Option<&PropertyLine>) -> Self {
+        match line {
+            None => Self::Default,
+            Some(line) if line.value.contains("${") => Self::Reference(line.value.clone()),
+            Some(line) if line.origin == PropertyOrigin::Default => Self::Derived(line.value.clone()),
+            Some(line) => Self::Text(in_smallest_unit(&line.key, &line.value)),
+        }
+    }
+
     pub fn text(&self) -> Option<&str> {
         match self {
-            Self::Text(text) | Self::Derived(text) | Self::OfFile(text) => Some(text),
+            Self::Text(text) | Self::Derived(text) | Self::Reference(text) => Some(text),
             Self::Default => None,
         }
     }
-}
 
-impl WantedProperties {
-    /// `running` and `started_with` are the settings and the lines of Kafka's start.
-    pub fn new(
-        running: &Cluster,
-        roles: ProcessRoles,
-        started_with: &[PropertyLine],
-        present: &Cluster,
-        lines: Vec<PropertyLine>,
-    ) -> Self {
-        let mut live = LiveValues::new();
-        let mut has_current_file = true;
-        for key in live_keys(running.kafka_version, roles).filter(|key| is_used(key, roles)) {
-            let value = live_value(key, &lines);
-            let is_in_file = value.text() == live_value(key, started_with).text();
-            has_current_file &= is_in_file;
-            if is_in_file || !matches!(value, LiveValue::OfFile(_)) {
-                live.insert(key, value);
-            }
+    /// The value that a user has written.
+    pub fn named(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) => Some(text),
+            Self::Derived(_) | Self::Default | Self::Reference(_) => None,
         }
-        Self { lines, live, revision: live_revision(present), has_current_file }
     }
 }
 
-/// The keys whose change needs no restart of such a node, also those with durations in larger units.
-pub fn keys_without_restart(version: KafkaVersion, roles: ProcessRoles) -> impl Iterator<Item = String> {
-    live_keys(version, roles).flat_map(keys_in_all_units)
+/// Whether a dynamic change of any default for topics may reset a retention in hours to seven days (KAFKA-17584). 3.7.2
+/// and 3.8.1 have the fix, but the settings need not name the patch release that runs.
+pub fn may_forget_retention(version: KafkaVersion) -> bool {
+    !version.is_at_least(3, 9)
 }
 
-/// The lines of the settings that need no restart of a broker, each as `group key=value`.
-pub fn live_lines(cluster: &Cluster) -> Vec<String> {
-    let keys = Vec::from_iter(keys_without_restart(cluster.kafka_version, ProcessRoles::Broker));
+/// The keys whose change needs no restart, also those with durations in larger units.
+pub fn keys_without_restart(version: KafkaVersion) -> impl Iterator<Item = String> {
+    live_keys(version).iter().copied().flat_map(keys_in_all_units)
+}
+
+/// The same on all nodes whose settings have the same dynamic keys, also with agents of 0.5.0.
+pub fn live_revision(cluster: &Cluster) -> Fingerprint {
+    let keys = Vec::from_iter(keys_of_agents(cluster.kafka_version).flat_map(keys_in_all_units));
     let mut lines = Vec::new();
     for (group, properties) in cluster.properties.by_name() {
-        let live = properties.iter().filter(|(key, _)| keys.contains(key));
-        lines.extend(live.map(|(key, value)| format!("{group} {key}={value}")));
+        let dynamic = properties.iter().filter(|(key, _)| keys.contains(key));
+        lines.extend(dynamic.map(|(key, value)| format!("{group} {key}={value}")));
     }
-    lines
+    Fingerprint::of(lines.join("\n").as_bytes())
 }
 
-/// The same on all nodes whose settings have the same [`live_lines`].
-pub fn live_revision(cluster: &Cluster) -> Fingerprint {
-    Fingerprint::of(live_lines(cluster).join("\n").as_bytes())
+pub(crate) fn live_keys(version: KafkaVersion) -> &'static [&'static str] {
+    if may_forget_retention(version) { &[] } else { &LIVE_KEYS }
 }
 
-fn live_keys(version: KafkaVersion, roles: ProcessRoles) -> impl Iterator<Item = &'static str> {
-    // Before 4.3, a dynamic quorum refuses the configs of a dedicated controller with BROKER_ID_NOT_REGISTERED.
-    let has_own_configs = roles.is_broker() || version.is_at_least(4, 3);
-    kafka::dynamic_keys(version)
-        .filter(move |key| !EXCLUDED_KEYS.contains(key) && (has_own_configs || !is_used(key, roles)))
-}
-
-fn is_used(key: &str, roles: ProcessRoles) -> bool {
-    roles.is_broker() || OF_CONTROLLERS.iter().any(|start| key.starts_with(start))
-}
-
-fn live_value(key: &str, lines: &[PropertyLine]) -> LiveValue {
-    match keys_in_all_units(key).iter().find_map(|key| lines.iter().find(|line| line.key == *key)) {
-        None => LiveValue::Default,
-        Some(line) if line.value.contains("${") => LiveValue::OfFile(line.value.clone()),
-        Some(line) if line.origin == PropertyOrigin::Default => LiveValue::Derived(line.value.clone()),
-        Some(line) => LiveValue::Text(in_smallest_unit(&line.key, &line.value)),
-    }
+fn keys_of_agents(version: KafkaVersion) -> impl Iterator<Item = &'static str> {
+    kafka::dynamic_keys(version).filter(|key| !NEVER_SET.contains(key))
 }
 
 #[cfg(test)]
@@ -137,7 +195,16 @@ mod tests {
             let lines = lines.iter().map(|(unit, value)| {
                 PropertyLine::new(format!("log.retention.{unit}"), *value, PropertyOrigin::Settings("all"))
             });
-            assert_eq!(live_value("log.retention.ms", &Vec::from_iter(lines)), LiveValue::Text(want.to_owned()));
+            let properties = ServerProperties::of_user(lines.collect());
+            assert_eq!(LiveValue::of(properties.line_in_use("log.retention.ms")).named(), Some(want));
+        }
+    }
+
+    #[test]
+    fn live_keys_are_dynamic_and_need_kafka_3_9() {
+        for (release, want) in [("3.7.1", 0), ("3.8.0", 0), ("3.9.0", LIVE_KEYS.len()), ("4.4.0", LIVE_KEYS.len())] {
+            let version = release.parse().unwrap();
+            assert_eq!(keys_of_agents(version).filter(|key| live_keys(version).contains(key)).count(), want);
         }
     }
 }

@@ -25,9 +25,10 @@ mod principal_mapping;
 mod derived_properties;
 mod kafka_tools;
 mod plugin_clients;
+mod retention;
 mod dynamic_configs;
-mod live_properties;
 mod server_properties;
+mod live_properties;
 mod kafka_rules;
 mod property_check;
 mod value_rules;
@@ -58,6 +59,7 @@ pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{
     ConfigComparison, ConfigTool, config_number, in_smallest_unit, is_same_value, keys_in_all_units, overridden_keys,
+    smallest_unit_key,
 };
 pub use identity::{ClusterIdentity, IDENTITY_KEY};
 pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
@@ -71,7 +73,9 @@ pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use kafka_tools::{TOOL_SCRIPT_FILE, tool_properties, tool_script};
 pub use listener::Listener;
 pub use listener_settings::{ClientAuth, SecurityProtocol};
-pub use live_properties::{LiveValue, LiveValues, WantedProperties, keys_without_restart, live_lines, live_revision};
+pub use live_properties::{
+    LiveValue, WantedProperties, WantedValue, keys_without_restart, live_revision, may_forget_retention,
+};
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};
@@ -84,6 +88,7 @@ pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences};
 pub use property_readers::misplaced_properties;
+pub use retention::{CLEANUP_POLICY, RETENTION_TIME, is_retention, keeps_less, keeps_more};
 pub use schema_check::nearest_name;
 pub use security_rules::{authorizer_conflict, unsecured_token_findings};
 pub use server_properties::{

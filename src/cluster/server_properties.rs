@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::base::{Reason, ReportedError, TextEncoding, decode_text};
+use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, keys_in_all_units, smallest_unit_key};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
@@ -11,12 +12,14 @@ use crate::cluster::settings::PropertiesByRole;
 use crate::kafka;
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerProperties {
     /// The lines of server.properties, sorted by key, without passwords.
     pub lines: Vec<PropertyLine>,
     /// The lines of [`SECRETS_FILE`], sorted by key.
     pub secrets: Vec<PropertyLine>,
+    /// The lines that a later one with the same key has replaced, without passwords.
+    pub replaced: Vec<PropertyLine>,
 }
 
 /// The name of the file with the passwords. It is in the run folder.
@@ -24,6 +27,46 @@ pub const SECRETS_FILE: &str = "secrets.properties";
 
 /// The name of Kafka's config provider for that file. It is not `file`, which users may use themselves.
 const PROVIDER: &str = "kraftlet";
+
+impl ServerProperties {
+    /// Merges only the lines of a user, which have increasing precedence.
+    pub fn of_user(lines: Vec<PropertyLine>) -> Self {
+        merge_properties(Path::new(""), Vec::new(), lines)
+    }
+
+    /// The line from which Kafka takes the value of this key. Of the units of a duration, the smallest one wins.
+    pub(crate) fn line_in_use(&self, key: &str) -> Option<&PropertyLine> {
+        let keys = keys_in_all_units(smallest_unit_key(key));
+        keys.iter().find_map(|key| self.lines.iter().find(|line| line.key == *key))
+    }
+
+    /// Whether the line in use was added or changed since `before`, and not only uncovered by the removal of another one.
+    pub(crate) fn uses_new_line(&self, key: &str, before: &Self) -> bool {
+        self.line_in_use(key).is_some_and(|line| self.count(line) > before.count(line))
+    }
+
+    /// A message for each line of the settings that has no effect, because a variable, a file or another unit has another
+    /// value. The line of a role is meant to replace one for all.
+    pub fn hidden_lines(&self) -> Vec<String> {
+        let mut messages = Vec::new();
+        for line in self.replaced.iter().chain(&self.lines) {
+            let PropertyOrigin::Settings(group) = line.origin else { continue };
+            let Some(used) = self.line_in_use(&line.key) else { continue };
+            let is_of_role = used.key == line.key && matches!(used.origin, PropertyOrigin::Settings(_));
+            let is_same =
+                is_same_value(&in_smallest_unit(&line.key, &line.value), &in_smallest_unit(&used.key, &used.value));
+            if !is_same && !is_of_role {
+                messages.push(format!("properties.{group}: {} is hidden by {} ({})", line.key, used.key, used.origin));
+            }
+        }
+        messages
+    }
+
+    fn count(&self, line: &PropertyLine) -> usize {
+        let all = self.lines.iter().chain(&self.replaced);
+        all.filter(|other| other.key == line.key && other.value == line.value).count()
+    }
+}
 
 impl PropertiesByRole {
     /// The value that a node with these roles gets.
@@ -102,9 +145,14 @@ pub fn merge_properties(
     let is_derived = |line: &PropertyLine| line.origin == PropertyOrigin::Derived;
     let (derived, defaults): (Vec<_>, Vec<_>) = derived.into_iter().partition(is_derived);
     let mut by_key = BTreeMap::new();
-    by_key.extend(defaults.into_iter().chain(overrides).chain(derived).map(|line| (line.key.clone(), line)));
+    let mut replaced = Vec::new();
+    for line in defaults.into_iter().chain(overrides).chain(derived) {
+        replaced.extend(by_key.insert(line.key.clone(), line));
+    }
+    replaced.retain(|line| !property_keys::is_secret(&line.key));
+
     let secrets = take_secrets(&mut by_key, run_folder);
-    ServerProperties { lines: by_key.into_values().collect(), secrets }
+    ServerProperties { lines: by_key.into_values().collect(), secrets, replaced }
 }
 
 /// Replaces each plain-text password by a reference to [`SECRETS_FILE`] (KIP-297, KIP-421), whose lines it returns.

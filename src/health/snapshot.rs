@@ -133,10 +133,13 @@ pub struct PropertiesSnapshot {
     pub revision: Fingerprint,
     /// A hash of each value.
     pub intents: BTreeMap<String, String>,
-    /// Whether Kafka was started with these values.
+    /// Whether Kafka is known to have been started with these values.
     pub has_current_file: bool,
     /// Whether Kafka has reported that it uses them.
     pub in_force: bool,
+    /// Names the first line of the settings that a variable, a file or another unit hides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hidden_line: Option<BoundedText>,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One

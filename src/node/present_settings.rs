@@ -47,6 +47,12 @@ impl PresentSettings {
         let copy = cluster::read_no_follow(&self.copy).unwrap_or_default();
         let bytes = self.newer_than(&mounted, &copy).unwrap_or(&mounted);
 
+        // A revert of the mount would make this copy count again, if the watch has ended meanwhile.
+        if !copy.is_empty() && bytes == mounted.as_slice() {
+            #[allow(clippy::disallowed_methods, reason = "the sidecar has written this file")]
+            let _ = fs::remove_file(&self.copy);
+        }
+
         let identity = cluster::read_file(&state::identity_file(&self.mounted)).ok();
         let hashes = [Some(Fingerprint::of(bytes)), identity.map(|bytes| Fingerprint::of(&bytes))];
         self.last.take_if(|last| last.hashes != hashes);

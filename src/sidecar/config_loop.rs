@@ -15,7 +15,6 @@ use crate::agent::{ConditionLog, SidecarContext, config_tool};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, Severity, error_chain};
 use crate::cluster::{ConfigComparison, UnreloadedClient, WantedProperties};
-use crate::health::PropertiesSnapshot;
 use crate::kafka::{KafkaConnection, NodeConfig};
 use crate::node::peer_tls_client;
 use crate::operations::properties;
@@ -35,8 +34,6 @@ struct ConfigWatch {
     has_failed: bool,
     /// The cause of a second such failure in a row. At the first, Kafka may just have stopped.
     failure: Option<String>,
-    /// It is kept while Kafka has values of the agents. One of them may limit new connections, and then needs its revert.
-    connection: Option<KafkaConnection>,
     /// From the last valid settings; `None` in attach mode.
     wanted: Option<Arc<WantedProperties>>,
     /// When the settings have last changed, or a dynamic config.
@@ -101,30 +98,37 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
 
 impl ConfigWatch {
     async fn observe_and_apply(&mut self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
-        let had_unapplied = self.plan.take().is_some_and(|plan| !plan.unapplied.is_empty());
+        let had_unapplied = self.plan.take().is_some_and(|plan| plan.has_unapplied());
         self.obstacles.clear();
-        if let Err(cause) = self.read(context).await {
-            let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
-            return self.record_failure(cause, is_ready);
-        }
+        let connection = match self.read(context).await {
+            Ok(connection) => connection,
+            Err(cause) => {
+                let is_ready = health::readyz(&context.publisher.latest(), SystemTime::now()).passes();
+                return self.record_failure(cause, is_ready);
+            }
+        };
         self.has_failed = false;
         self.failure = None;
 
-        // A node that does not serve yet may report the configs of an earlier time.
-        if let Some(wanted) = wanted
-            && let Some(connection) = &mut self.connection
-            && is_serving(context)
-        {
-            let plan = self.plan.insert(self.planner.plan(context.channels.roles, &wanted.live, &self.configs));
-            let RoundOutcome { has_written, obstacles } = properties::run_round(context, connection, plan).await;
-            self.obstacles = obstacles;
+        if let Some(mut connection) = connection {
+            // A node that does not serve yet may report the configs of an earlier time.
+            if let Some(wanted) = wanted
+                && is_serving(context)
+            {
+                let plan = self.plan.insert(self.planner.plan(wanted, &self.configs));
+                let RoundOutcome { has_written, obstacles, awaiting_restart } =
+                    properties::run_round(context, &mut connection, plan).await;
+                self.obstacles = obstacles;
+                context.state.awaiting_restart.send_replace(awaiting_restart);
 
-            // The read may have come while Kafka was applying a person's value.
-            if has_written || (!plan.unapplied.is_empty() && !had_unapplied) {
-                self.changed_at = Some(Instant::now());
+                // The read may have come while Kafka was applying a person's value.
+                if has_written || (plan.has_unapplied() && !had_unapplied) {
+                    self.changed_at = Some(Instant::now());
+                }
             }
+            connection.close().await;
         }
-        properties::remove_own_values(&mut self.configs, self.plan.as_ref());
+        properties::remove_own_values(&mut self.configs, self.wanted.as_deref(), self.plan.as_ref());
 
         let keys = cluster::overridden_keys(&self.configs).take(MAX_OVERRIDDEN_KEYS).map(BoundedText::new).collect();
         context.publisher.update(|snapshot| {
@@ -132,24 +136,14 @@ impl ConfigWatch {
             snapshot.rack = Some(BoundedText::new(rack(&self.configs)));
         });
 
-        let is_idle = wanted.is_none() || self.plan.as_ref().is_some_and(PropertyPlan::is_idle);
+        let is_in_force = self.plan.as_ref().is_some_and(PropertyPlan::is_in_force);
+        let is_idle = wanted.is_none_or(|wanted| is_in_force && wanted.has_current_file());
         self.read_at = is_idle.then(Instant::now);
-        if let Some(connection) = self.connection.take_if(|_| is_idle) {
-            connection.close().await;
-        }
     }
 
-    /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one. Keeps the connection if
+    /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one. Returns the connection if
     /// it can take changes.
-    async fn read(&mut self, context: &SidecarContext) -> Result<(), String> {
-        if let Some(mut kept) = self.connection.take()
-            && let Ok(configs) = read_on(context, &mut kept).await
-        {
-            self.configs = configs;
-            self.connection = Some(kept);
-            return Ok(());
-        }
-
+    async fn read(&mut self, context: &SidecarContext) -> Result<Option<KafkaConnection>, String> {
         let main_purpose =
             if context.channels.roles.is_broker() { ListenerPurpose::Brokers } else { ListenerPurpose::Controllers };
         let mut listeners: Vec<&NodeListener> = context.channels.listeners.iter().collect();
@@ -161,8 +155,7 @@ impl ConfigWatch {
             match read_from(context, listener).await {
                 Ok((connection, configs)) => {
                     self.configs = configs;
-                    self.connection = (listener.purpose == main_purpose).then_some(connection);
-                    return Ok(());
+                    return Ok((listener.purpose == main_purpose).then_some(connection));
                 }
                 Err(cause) => causes.push(format!("listener {}: {cause}", listener.name)),
             }
@@ -177,12 +170,7 @@ impl ConfigWatch {
     }
 
     fn publish_progress(&self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
-        let progress = wanted.map(|wanted| PropertiesSnapshot {
-            revision: wanted.revision,
-            intents: properties::intents(&wanted.live),
-            has_current_file: wanted.has_current_file,
-            in_force: self.plan.as_ref().is_some_and(PropertyPlan::is_in_force),
-        });
+        let progress = wanted.map(|wanted| properties::properties_snapshot(wanted, self.plan.as_ref()));
         if context.publisher.latest().properties != progress {
             context.publisher.update(|snapshot| snapshot.properties = progress);
         }
@@ -225,7 +213,7 @@ impl ConfigWatch {
             node_id: context.channels.node_id,
             roles: context.channels.roles,
             configs: &self.configs,
-            wanted: self.wanted.as_ref().map(|wanted| wanted.lines.as_slice()),
+            wanted: self.wanted.as_ref().map(|wanted| wanted.properties.lines.as_slice()),
             tool: &config_tool(context),
         };
         let conditions = comparison.overrides().into_iter().take(MAX_OVERRIDES).map(|found| {
@@ -264,13 +252,9 @@ async fn read_from(
 
     let connection = KafkaConnection::open(&endpoint, Instant::now() + READ_TIMEOUT).await;
     let mut connection = connection.map_err(|error| error_chain(&error))?;
-    let configs = read_on(context, &mut connection).await?;
-    Ok((connection, configs))
-}
-
-async fn read_on(context: &SidecarContext, connection: &mut KafkaConnection) -> Result<Vec<NodeConfig>, String> {
     connection.deadline = Instant::now() + READ_TIMEOUT;
-    connection.node_configs(context.channels.node_id, &[]).await.map_err(|error| error_chain(&error))
+    let configs = connection.node_configs(context.channels.node_id, &[]).await.map_err(|error| error_chain(&error))?;
+    Ok((connection, configs))
 }
 
 fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCondition> {

@@ -22,7 +22,7 @@ use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{
-    Authorizer, ClientRights, Cluster, PoolSize, PropertyLine, QuorumVoters, ScaleDownPolicy, WantedProperties,
+    Authorizer, ClientRights, Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, ServerProperties, WantedProperties,
     property_differences,
 };
 use crate::node::{InputArgs, NodeInputs, PresentSettings};
@@ -50,7 +50,7 @@ struct SettingsComparison {
     reader: PresentSettings,
     present: Result<Cluster, String>,
     changed_keys: Result<ChangedKeys, String>,
-    lines: Vec<PropertyLine>,
+    properties: ServerProperties,
     /// Why `init` would refuse the mounted certificates.
     certificate_refusals: Vec<String>,
     /// Why `init` would refuse the mounted record of a recovery, or its absence.
@@ -77,8 +77,15 @@ pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
     let _ = update_nodes(context, started_with, present);
 }
 
+/// Whether `init` has run since the last sidecar. It is called before the loops start, which write the start note.
+pub(crate) fn is_new_pod(context: &SidecarContext) -> bool {
+    let written_at = |path: &Path| path.metadata().ok()?.modified().ok();
+    let by_init = context.inputs.as_ref().and_then(|inputs| written_at(&inputs.run_folder.join("server.properties")));
+    by_init > context.start_note.as_deref().and_then(written_at)
+}
+
 /// Never returns. In attach mode there are no settings to compare.
-pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
+pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs, is_new_pod: bool) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
     let mut reader = PresentSettings::new(&args.settings, &inputs.run_folder);
@@ -88,6 +95,8 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
 
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
     let mut published = PublishedSettings::default();
+    let mut wanted =
+        WantedProperties::at_start(&inputs.cluster, inputs.node.pool.roles, &inputs.server_properties, is_new_pod);
     let mut repeated = None;
     let mut interval = COMPARE_INTERVAL;
     loop {
@@ -107,7 +116,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
                 repeated = Some(result.clone());
             }
             reader = result.reader.clone();
-            published.update(&context, inputs, result);
+            published.update(&context, inputs, &mut wanted, result);
         }
 
         if timeout(LOOP_INTERVAL, changes.notified()).await.is_ok() {
@@ -117,8 +126,14 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
 }
 
 impl PublishedSettings {
-    fn update(&mut self, context: &SidecarContext, started_with: &NodeInputs, result: SettingsComparison) {
-        let SettingsComparison { present, changed_keys, lines, certificate_refusals, record_refusal, .. } = result;
+    fn update(
+        &mut self,
+        context: &SidecarContext,
+        started_with: &NodeInputs,
+        wanted: &mut WantedProperties,
+        result: SettingsComparison,
+    ) {
+        let SettingsComparison { present, changed_keys, properties, certificate_refusals, record_refusal, .. } = result;
         if self.record_refusal != record_refusal {
             publish_record_refusal(context, record_refusal.as_ref());
             self.record_refusal = record_refusal;
@@ -130,14 +145,14 @@ impl PublishedSettings {
 
         let present = present.map(|cluster| with_present_size(context, cluster, &mut self.pool_size));
         let comparison = update_nodes(context, started_with, present.clone()).and(changed_keys);
-        let comparison = comparison.map(|keys| keys.map(|keys| needing_restart(context, started_with, &lines, keys)));
+        let comparison = comparison.map(|keys| keys.map(|keys| needing_restart(context, started_with, keys)));
 
         let accepted = if comparison.is_ok() { present.ok() } else { None };
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
-        let NodeInputs { cluster, node, server_properties, .. } = started_with;
-        let properties = accepted
-            .map(|present| WantedProperties::new(cluster, node.pool.roles, &server_properties.lines, &present, lines));
-        send_if_changed(&context.state.properties, properties.map(Arc::new));
+        if let Some(present) = &accepted {
+            wanted.update(present, properties);
+        }
+        send_if_changed(&context.state.properties, accepted.is_some().then(|| Arc::new(wanted.clone())));
 
         if self.comparison.as_ref() != Some(&comparison) {
             publish(context, comparison.clone());
@@ -166,12 +181,13 @@ fn compare(
     };
     let record_refusal = of_pod.as_ref().ok().and_then(|inputs| recovery::record_refusal(inputs, &args.settings));
 
-    let lines = of_pod.as_ref().map(|inputs| inputs.server_properties.lines.clone()).unwrap_or_default();
+    let mut properties = of_pod.as_ref().map(|inputs| inputs.server_properties.clone()).unwrap_or_default();
+    properties.secrets.clear();
     let changed_keys = of_pod.and_then(|inputs| {
         check_storage(&inputs, started_with)?;
         Ok(changed_keys(&inputs, run_folder))
     });
-    SettingsComparison { reader, present, changed_keys, lines, certificate_refusals, record_refusal }
+    SettingsComparison { reader, present, changed_keys, properties, certificate_refusals, record_refusal }
 }
 
 /// Checks the log directories against changed settings. That reads the metadata log, so it is done only after a change
@@ -188,26 +204,29 @@ fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), Str
     if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
 }
 
-/// Leaves out the keys for which Kafka uses a person's dynamic config, and those that the config loop applies.
+/// Leaves out the keys for which Kafka uses a person's dynamic config, and those that the config loop applies. Adds
+/// those that it holds until a restart.
 fn needing_restart(
     context: &SidecarContext,
     started_with: &NodeInputs,
-    lines: &[PropertyLine],
     mut keys: Vec<BoundedText>,
 ) -> Vec<BoundedText> {
     let snapshot = context.publisher.latest();
     keys.retain(|key| !snapshot.is_overridden(key.as_str()));
 
     // A Kafka that does not start may need the new file.
-    let is_blocked = snapshot.conditions.iter().any(|condition| condition.reason == Reason::PropertyNotApplied);
     let is_starting = snapshot.properties.is_none();
-    if keys.is_empty() || is_blocked || !(is_starting || config_loop::is_serving(context)) {
+    if !is_starting && !config_loop::is_serving(context) {
         return keys;
     }
 
-    for live in cluster::keys_without_restart(started_with.cluster.kafka_version, started_with.node.pool.roles) {
-        if !lines.iter().any(|line| line.key == live && line.value.contains("${")) {
-            keys.retain(|key| key.as_str() != live);
+    let awaiting = context.state.awaiting_restart.borrow();
+    for live in cluster::keys_without_restart(started_with.cluster.kafka_version) {
+        keys.retain(|key| key.as_str() != live || awaiting.contains(&cluster::smallest_unit_key(&live)));
+    }
+    for held in awaiting.iter() {
+        if keys.iter().all(|key| cluster::smallest_unit_key(key.as_str()) != *held) {
+            keys.push(BoundedText::new(held));
         }
     }
     keys
@@ -411,5 +430,8 @@ mod tests {
 
         std::fs::write(&args.settings, settings_text(&pool(7), "")).unwrap();
         assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 7);
+
+        std::fs::write(&args.settings, settings_text(&pool(3), "")).unwrap();
+        assert_eq!(settings.read().unwrap().nodes(Some("a")).len(), 3);
     }
 }

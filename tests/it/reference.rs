@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use kraftlet::base::{NamedEnum, Reason};
-use kraftlet::cluster::{CHANGE_RULES, ProcessRoles};
+use kraftlet::cluster::CHANGE_RULES;
 use kraftlet::deprecated::{
     DOCTOR_KEYS, METRICS, OLD_RENEW_KEY, ORDER_KEYS, PRESTOP_HEADER_VALUE, REASONS, RENEW_KEY, RenamedKey,
     RenamedMetric, STATUS_KEYS, STOP_KEYS,
@@ -80,18 +80,11 @@ fn chart_has_the_restarts_of_the_reference() {
 fn chart_has_the_live_properties_of_the_reference() {
     let mut text = format!(
         "# Generated from the code: {UPDATE}=1 cargo test reference\n\
-         # The first release of Kafka in which a change of a property restarts no broker, and no dedicated controller.\n"
+         # A change of these properties restarts no pod.\n"
     );
-    let mut first_releases = BTreeMap::<String, BTreeMap<&str, &str>>::new();
-    for release in ["3.7", "3.8", "3.9", "4.0", "4.1", "4.2", "4.3", "4.4"] {
-        for (role, roles) in [("broker", ProcessRoles::Broker), ("controller", ProcessRoles::Controller)] {
-            for key in kraftlet::cluster::keys_without_restart(release.parse().unwrap(), roles) {
-                first_releases.entry(key).or_default().entry(role).or_insert(release);
-            }
-        }
-    }
-    for (key, first) in first_releases {
-        text += &format!("{key}: {{broker: {:?}, controller: {:?}}}\n", first["broker"], first["controller"]);
+    // The chart needs this release or a newer one.
+    for key in kraftlet::cluster::keys_without_restart("3.9".parse().unwrap()) {
+        text += &format!("- {key}\n");
     }
     check_file("manifests/kafka/properties-without-restart.yaml", &text);
 }

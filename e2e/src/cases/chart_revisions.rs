@@ -40,6 +40,10 @@ const CHANGES: &[(&str, Option<&str>)] = &[
     ("replicas: 5", Some("controller.quorum.bootstrap.servers")),
     // The agents apply it.
     ("settings: {properties: {broker: {min.insync.replicas: 1}}}", Some("min.insync.replicas")),
+    ("settings: {properties: {all: {log.retention.hours: 720}}}", Some("log.retention.hours")),
+    ("settings: {properties: {all: {num.replica.fetchers: 4}}}", None),
+    ("settings: {properties: {broker: {log.cleaner.dedupe.buffer.size: 1073741824}}}", None),
+    ("settings: {properties: {controller: {unclean.leader.election.enable: true}}}", None),
     ("replicas: 2", None),
     ("settings: {properties: {all: {num.partitions: 2}}}", None),
     ("settings: {properties: {broker: {num.partitions: 2}}}", None),

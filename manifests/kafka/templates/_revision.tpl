@@ -19,14 +19,10 @@ Any change to the form of the hashed value restarts the pods of all releases.
 {{-   $group := ternary (first .pool.roles) "combined" (eq (len .pool.roles) 1) }}
 {{-   $_ := set $needed "properties" (list (dig "properties" "all" dict $needed) (dig "properties" $group dict $needed)) }}
 {{- /* The agents apply these properties, unless only Kafka can resolve the value. */}}
-{{-   $firstReleases := .files.Get "properties-without-restart.yaml" | fromYaml }}
-{{-   $role := ternary "broker" "controller" (has "broker" .pool.roles) }}
-{{-   $release := toString .settings.kafkaVersion | regexFind "^[0-9]+[.][0-9]+" | default "0.0" }}
+{{-   $live := .files.Get "properties-without-restart.yaml" | fromYamlArray }}
 {{-   range $properties := $needed.properties }}
 {{-     range $key, $value := $properties }}
-{{-       with dig $key $role "" $firstReleases }}
-{{-         if and (semverCompare (print ">=" .) $release) (not (contains "${" (toString $value))) }}{{ $_ := unset $properties $key }}{{ end }}
-{{-       end }}
+{{-       if and (has $key $live) (not (contains "${" (toString $value))) }}{{ $_ := unset $properties $key }}{{ end }}
 {{-     end }}
 {{-   end }}
 {{- /* A node finds the quorum by the controllers that it was started with. Replication factors follow the first three brokers. */}}

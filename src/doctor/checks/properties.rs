@@ -54,7 +54,7 @@ pub(crate) fn keys_without_pending_restart(version: KafkaVersion, agent: Option<
     let Some(snapshot) = agent else { return Vec::new() };
     let mut keys = Vec::from_iter(snapshot.overridden_keys.iter().map(ToString::to_string));
     if snapshot.properties.is_some() {
-        let live = cluster::keys_without_restart(version, snapshot.node.roles);
+        let live = cluster::keys_without_restart(version);
         keys.extend(live.filter(|key| snapshot.changed_keys.iter().flatten().all(|pending| pending.as_str() != key)));
     }
     keys

@@ -8,10 +8,11 @@ use tokio::time::Instant;
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, peer_snapshots};
 use crate::base::{Reason, error_chain};
+use crate::cluster::{CLEANUP_POLICY, is_retention};
 use crate::health::Snapshot;
 use crate::kafka::{ConfigResource, ConfigSource, ConfigUpdate, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId};
 use crate::operations::properties::cluster_vote::{BrokerReport, ClusterVote, vote};
-use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, KeyChange, PropertyPlan};
+use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
 use crate::quorum::{BrokerStatus, StopDecision};
 
 #[derive(Debug, Default)]
@@ -19,6 +20,8 @@ pub(crate) struct RoundOutcome {
     pub has_written: bool,
     /// Why values are not applied, each with its remedy.
     pub obstacles: Vec<String>,
+    /// The keys that a restart of the pod would change.
+    pub awaiting_restart: Vec<&'static str>,
 }
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,16 +53,38 @@ pub(crate) async fn run_round(
     }
     outcome.write(context, own, ConfigResource::Node(node_id), &of_node).await;
 
-    for (key, cause) in &plan.needing_restart {
-        outcome.obstacles.push(format!("{key} {cause} while Kafka runs; {RESTART}"));
-    }
-    for (key, source) in &plan.unapplied {
-        let command = config_tool(context).delete(node_id, *source, key);
-        outcome.obstacles.push(format!(
-            "Kafka has not applied the dynamic config {key}; its log has the cause. To delete it, run in Kafka's container: {command}"
-        ));
+    for (key, held) in &plan.held {
+        outcome.obstacles.push(describe_held(context, key, held));
+        if matches!(held, HeldValue::UntilRestart { .. }) {
+            outcome.awaiting_restart.push(key);
+        }
     }
     outcome
+}
+
+fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> String {
+    match held {
+        HeldValue::UntilRestart { present, next } => format!(
+            "{key} stays {present}, and becomes {next} when this pod restarts. Write the value that you want into the \
+             settings, or {RESTART}"
+        ),
+        HeldValue::ByOverride(value) => {
+            format!(
+                "Kafka's command sets {key} to {value}, as by --override, which hides its line. Remove one of the two"
+            )
+        }
+        HeldValue::ByPerson => {
+            format!(
+                "{key} is not changed, because it was set by hand. The condition about its dynamic config has the command"
+            )
+        }
+        HeldValue::Unapplied(source) => {
+            let command = config_tool(context).delete(context.channels.node_id, *source, key);
+            format!(
+                "Kafka has not applied the dynamic config {key}; its log has the cause. To delete it, run in Kafka's container: {command}"
+            )
+        }
+    }
 }
 
 impl RoundOutcome {
@@ -76,27 +101,31 @@ impl RoundOutcome {
             return;
         }
 
-        for change in changes {
-            let Err(cause) = send(context, own, resource, std::slice::from_ref(change)).await else {
+        for part in independent_parts(changes) {
+            let Err(cause) = send(context, own, resource, &part).await else {
                 self.has_written = true;
                 continue;
             };
-            if change.has_new_value() {
-                let remedy = if resource == ConfigResource::Cluster {
-                    cluster_remedy(context, change)
-                } else {
-                    RESTART.to_owned()
-                };
-                self.obstacles.push(format!(
-                    "{} is not changed: {cause:.MAX_CAUSE_CHARS$}. Correct the value, or {remedy}",
-                    change.key
-                ));
+
+            // Kafka's own reason is at the end.
+            let cause = String::from_iter(cause.chars().skip(cause.chars().count().saturating_sub(MAX_CAUSE_CHARS)));
+            for change in part.iter().filter(|change| change.has_new_value()) {
+                self.obstacles.push(format!("{} is not changed: {cause}. Correct the value", change.key));
             }
         }
     }
 }
 
-/// A broker validates the values and forwards them. A dedicated controller does neither.
+/// Each change alone, the retentions first. A new cleanup policy stays with them: with the old limits, it could keep less
+/// than the old and the new settings.
+fn independent_parts(changes: &[KeyChange]) -> Vec<Vec<KeyChange>> {
+    let (retentions, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(|change| is_retention(change.key));
+    let has_policy = retentions.iter().any(|change| change.key == CLEANUP_POLICY);
+    let together = if has_policy { retentions.len() } else { 1 };
+    retentions.chunks(together).chain(others.chunks(1)).map(<[KeyChange]>::to_vec).collect()
+}
+
+/// A broker validates the values and forwards them. A dedicated controller, which only withdraws values, does neither.
 async fn send(
     context: &SidecarContext,
     own: &mut KafkaConnection,
@@ -148,10 +177,11 @@ async fn approved_changes(
         match vote(&own, &reports, planned) {
             ClusterVote::Write => approved.push(planned.change.clone()),
             ClusterVote::Wait(cause) if planned.kind == ClusterChangeKind::NewValue => {
-                let remedy = cluster_remedy(context, &planned.change);
+                let KeyChange { key, writes } = &planned.change;
+                let value = writes.get(*key).and_then(Option::as_deref).unwrap_or_default();
+                let command = config_tool(context).set(own_id, ConfigSource::Cluster, key, value);
                 obstacles.push(format!(
-                    "{} of the cluster is not changed yet: {cause}. Wait, or {remedy}",
-                    planned.change.key
+                    "{key} of the cluster is not changed yet: {cause}. Wait, or run in Kafka's container: {command}"
                 ));
             }
             ClusterVote::Wait(_) | ClusterVote::LeaveToPeer => {}
@@ -171,16 +201,6 @@ async fn min_isr_obstacle(context: &SidecarContext, plan: &PropertyPlan) -> Opti
     ))
 }
 
-/// Without a value of the cluster, each agent sets that of its own node.
-fn cluster_remedy(context: &SidecarContext, change: &KeyChange) -> String {
-    let tool = config_tool(context);
-    let command = match change.writes.get(MIN_INSYNC_REPLICAS) {
-        Some(Some(value)) => tool.set_for_cluster(MIN_INSYNC_REPLICAS, value),
-        Some(None) | None => tool.delete(context.channels.node_id, ConfigSource::Cluster, change.key),
-    };
-    format!("run in Kafka's container: {command}")
-}
-
 fn broker_report(node_id: NodeId, snapshot: Option<&Snapshot>) -> BrokerReport {
     let is_serving =
         snapshot.and_then(|one| one.broker.as_ref()).is_some_and(|one| one.status == BrokerStatus::Unfenced);
@@ -196,4 +216,20 @@ fn broker_report(node_id: NodeId, snapshot: Option<&Snapshot>) -> BrokerReport {
 fn has_replicas_in_sync(stop: &StopDecision) -> bool {
     let mut findings = stop.blockers.iter().chain(&stop.notes);
     findings.all(|finding| finding.reason != Reason::IsrNotObserved && finding.reason != Reason::ReplicaNotInSync)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cleanup_policy_is_never_sent_without_its_limits() {
+        let check = |keys: [&'static str; 3], want: &[&[&str]]| {
+            let parts = independent_parts(&keys.map(|key| KeyChange { key, writes: [].into() }));
+            assert_eq!(Vec::from_iter(parts.iter().map(|part| Vec::from_iter(part.iter().map(|one| one.key)))), want);
+        };
+        let [bytes, time, other] = ["log.retention.bytes", "log.retention.ms", "compression.type"];
+        check([other, CLEANUP_POLICY, time], &[&[CLEANUP_POLICY, time], &[other]]);
+        check([other, bytes, time], &[&[bytes], &[time], &[other]]);
+    }
 }

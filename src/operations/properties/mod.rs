@@ -1,13 +1,14 @@
-//! Changes properties while Kafka runs, by dynamic configs (KIP-226).
+//! Changes the brokers' defaults for topics while Kafka runs, by dynamic configs (KIP-226).
 //!
-//! Each agent sets the values of its own node, and only where Kafka's file has another one. So roles can differ, an agent
-//! with older settings affects no other node, and the values are gone after the next restart of the pod.
+//! Each agent sets the values of its own node, and only where Kafka's file has another one. So pools can differ, an agent
+//! with older settings affects no other node, and the values are gone after the next restart of the pod. A value for the
+//! whole cluster would hide the variables of every pool, and could not be changed while most brokers are down.
 //!
-//! A key that has a value for the whole cluster is changed there. A person has set that value, or Kafka for
-//! `min.insync.replicas`.
+//! A key that has such a value already is changed there. A person has set it, or Kafka for `min.insync.replicas`.
 
 mod note;
 mod observed;
+mod next_value;
 mod plan;
 mod cluster_vote;
 mod progress;
@@ -15,7 +16,7 @@ mod agent;
 
 pub(crate) use agent::{RoundOutcome, run_round};
 pub use cluster_vote::{BrokerReport, ClusterVote, vote};
-pub use note::intents;
 pub(crate) use plan::remove_own_values;
-pub use plan::{ClusterChange, ClusterChangeKind, KeyChange, PropertyPlan, PropertyPlanner};
+pub use plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan, PropertyPlanner};
 pub(crate) use progress::properties_progress;
+pub use progress::properties_snapshot;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, LiveValues};
+use crate::cluster::{LiveValue, WantedProperties};
 use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +62,11 @@ impl ValueNote {
         format!("{NOTE_PREFIX}{key}_{author}-{}-{}{NOTE_SUFFIX}", self.intent, self.value_hash)
     }
 
+    /// Whether the settings had this line when the note was made.
+    pub(super) fn is_for(&self, line: &LiveValue) -> bool {
+        self.intent == intent(line)
+    }
+
     pub(super) fn is_about(&self, value: &str) -> bool {
         self.value_hash == hash(value)
     }
@@ -70,14 +75,14 @@ impl ValueNote {
 /// What the settings want for a key, in a form that can be part of a note.
 pub(super) fn intent(wanted: &LiveValue) -> String {
     match wanted {
-        LiveValue::Text(text) | LiveValue::OfFile(text) => hash(text),
+        LiveValue::Text(text) | LiveValue::Reference(text) => hash(text),
         LiveValue::Default | LiveValue::Derived(_) => "default".to_owned(),
     }
 }
 
 /// A hash of the value of each key that has a line, for the status.
-pub fn intents(wanted: &LiveValues) -> BTreeMap<String, String> {
-    wanted.iter().filter_map(|(key, value)| Some(((*key).to_owned(), hash(value.text()?)))).collect()
+pub(super) fn intents(wanted: &WantedProperties) -> BTreeMap<String, String> {
+    wanted.values.iter().filter_map(|(key, value)| Some(((*key).to_owned(), hash(value.line.text()?)))).collect()
 }
 
 fn hash(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! All values that a node reports for one key.
 
-use crate::cluster::{LiveValue, in_smallest_unit, is_same_value, keys_in_all_units};
+use crate::cluster::{LiveValue, WantedValue, in_smallest_unit, is_same_value, keys_in_all_units};
 use crate::kafka::{ConfigSource, NodeConfig};
 use crate::operations::properties::note::ValueNote;
 
@@ -8,9 +8,8 @@ pub(super) struct ObservedKey<'a> {
     pub key: &'static str,
     pub node: DynamicValue<'a>,
     pub cluster: DynamicValue<'a>,
-    /// The value without any dynamic config: that of the file, or else the default.
-    pub at_start: Option<String>,
-    default: Option<String>,
+    pub default: Option<String>,
+    of_file: Option<String>,
     in_use: Option<&'a str>,
 }
 
@@ -24,24 +23,24 @@ impl<'a> ObservedKey<'a> {
     /// `None` if the running release does not have the key.
     pub(super) fn find(key: &'static str, configs: &'a [NodeConfig]) -> Option<Self> {
         let config = configs.iter().find(|config| config.key == key)?;
-        let default = in_any_unit(key, ConfigSource::Default, configs);
         Some(Self {
             key,
             node: DynamicValue::find(key, ConfigSource::Node, configs),
             cluster: DynamicValue::find(key, ConfigSource::Cluster, configs),
-            at_start: in_any_unit(key, ConfigSource::File, configs).or_else(|| default.clone()),
-            default,
+            default: in_any_unit(key, ConfigSource::Default, configs),
+            of_file: in_any_unit(key, ConfigSource::File, configs),
             in_use: config.value.as_deref(),
         })
     }
 
-    /// `None` for a key that has neither a line nor a default.
-    pub(super) fn resolve<'b>(&'b self, wanted: &'b LiveValue) -> Option<&'b str> {
-        match wanted {
-            LiveValue::Text(text) | LiveValue::Derived(text) => Some(text),
-            LiveValue::Default => self.default.as_deref(),
-            LiveValue::OfFile(_) => self.at_start.as_deref(),
-        }
+    /// The value without any dynamic config.
+    pub(super) fn at_start(&self) -> Option<&str> {
+        self.of_file.as_deref().or(self.default.as_deref())
+    }
+
+    /// Whether Kafka was started with another value than `init` has written, as by `--override`.
+    pub(super) fn has_override(&self, wanted: &WantedValue) -> bool {
+        !matches!(wanted.of_file, LiveValue::Reference(_)) && !is_same(self.of_file.as_deref(), wanted.of_file.text())
     }
 
     pub(super) fn dynamic(&self) -> Option<&'a str> {
@@ -49,7 +48,7 @@ impl<'a> ObservedKey<'a> {
     }
 
     pub(super) fn present(&self) -> Option<&str> {
-        self.dynamic().or(self.at_start.as_deref())
+        self.dynamic().or(self.at_start())
     }
 
     /// Whether Kafka stores a value that the node has not applied.
@@ -57,21 +56,11 @@ impl<'a> ObservedKey<'a> {
         self.dynamic().is_some() && !is_same(self.dynamic(), self.in_use)
     }
 
-    /// The value nearest to `goal` that the node accepts now.
+    /// The value nearest to `goal` that the node accepts now. A thread pool that 0.5.0 has resized can at most double or
+    /// halve on its way to the value of the file (`DynamicThreadPool.validateReconfiguration`).
     pub(super) fn step_to(&self, goal: &str) -> String {
-        self.nearest(self.in_use, goal)
-    }
-
-    /// The nearest one that it also accepts when its container restarts with the same file. With another one, it would apply
-    /// none of its dynamic configs then, and an outdated retention could delete records.
-    pub(super) fn without_restart(&self, goal: &str) -> String {
-        self.nearest(self.at_start.as_deref(), goal)
-    }
-
-    /// A thread pool can at most double or halve in one change (`DynamicThreadPool.validateReconfiguration`).
-    fn nearest(&self, from: Option<&str>, goal: &str) -> String {
         let is_pool_size = self.key.contains("thread") || self.key == "num.replica.fetchers";
-        match (from.map(str::parse::<u32>), goal.parse::<u32>()) {
+        match (self.in_use.map(str::parse::<u32>), goal.parse::<u32>()) {
             (Some(Ok(size @ 1..)), Ok(goal)) if is_pool_size => {
                 goal.clamp(size / 2, size.saturating_mul(2)).to_string()
             }

@@ -1,12 +1,12 @@
-//! Plans the dynamic configs that give a node the values of its settings.
+//! Plans the dynamic configs that give a node the values of its settings, and their notes.
 //!
-//! The newer intent wins. A value of a person stays as long as the settings want for that key what they wanted when the
-//! value appeared. Each plan is from a new observation, so an empty one has verified the changes before it.
+//! Each plan is from a new observation, so an empty one has verified the changes before it.
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, LiveValues, ProcessRoles, is_same_value};
+use crate::cluster::{LiveValue, RETENTION_TIME, WantedProperties, keeps_less, may_forget_retention};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
+use crate::operations::properties::next_value::KeyRules;
 use crate::operations::properties::note;
 use crate::operations::properties::note::{NOTE_PREFIX, NOTE_VALUE, ValueAuthor, ValueNote};
 use crate::operations::properties::observed::{DynamicValue, ObservedKey, is_same};
@@ -22,18 +22,29 @@ pub struct PropertyPlanner {
 pub struct PropertyPlan {
     pub node: Vec<KeyChange>,
     pub cluster: Vec<ClusterChange>,
-    /// The keys of which the node does not use the value of the settings.
-    pub differing: Vec<&'static str>,
-    /// The keys whose dynamic value is that of an agent, or is about to be replaced.
-    managed: Vec<&'static str>,
-    /// Whether one of these could be deleted or be hiding a value of the cluster.
-    has_own_value: bool,
-    /// Each key with the cause.
-    pub needing_restart: Vec<(&'static str, &'static str)>,
+    /// The keys that the agent does not give the value of the settings.
+    pub held: BTreeMap<&'static str, HeldValue>,
     /// The new `min.insync.replicas`, if `node` raises it.
     pub higher_min_isr: Option<u32>,
-    /// The dynamic configs that the node has not applied.
-    pub unapplied: Vec<(&'static str, ConfigSource)>,
+    /// Whether an override would shorten a retention of this node without the agents' value of the cluster.
+    pub needs_cluster_value: bool,
+    /// Whether the node has another value than a line.
+    differs: bool,
+    /// The keys whose dynamic value is no override to report, because the agents replace or withdraw it.
+    managed: Vec<&'static str>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HeldValue {
+    UntilRestart {
+        present: String,
+        next: String,
+    },
+    /// With the value on Kafka's command line.
+    ByOverride(String),
+    ByPerson,
+    /// Kafka stores a dynamic config that the node has not applied.
+    Unapplied(ConfigSource),
 }
 
 /// The value of a key and its notes, for one request.
@@ -54,7 +65,7 @@ pub struct ClusterChange {
 pub enum ClusterChangeKind {
     NewValue,
     OnlyNotes,
-    /// The value of an agent is deleted, because the files have it.
+    /// The value of an agent is deleted, because the files replace it.
     CleanUp,
 }
 
@@ -66,145 +77,216 @@ struct ValueMemory {
 
 impl PropertyPlanner {
     /// `configs` are all keys of the node.
-    pub fn plan(&mut self, roles: ProcessRoles, wanted: &LiveValues, configs: &[NodeConfig]) -> PropertyPlan {
-        let keys =
-            Vec::from_iter(wanted.iter().filter_map(|(key, value)| Some((ObservedKey::find(key, configs)?, value))));
-        if keys.iter().any(|(observed, _)| observed.is_unapplied()) {
-            return repair_plan(&keys);
-        }
+    pub fn plan(&mut self, wanted: &WantedProperties, configs: &[NodeConfig]) -> PropertyPlan {
+        let keys = wanted.values.iter().filter_map(|(key, value)| Some((ObservedKey::find(key, configs)?, value)));
+        let keys = Vec::from_iter(keys);
 
         let mut plan = PropertyPlan::default();
+        for (observed, _) in keys.iter().filter(|(observed, _)| observed.is_unapplied()) {
+            plan.add_unapplied(observed);
+        }
+        if !plan.held.is_empty() {
+            return plan;
+        }
+
+        // On such a release, withdrawing a value of 0.5.0 is safe only beside a retention in milliseconds.
+        let may_forget = may_forget_retention(wanted.version);
+        let is_broker = wanted.roles.is_broker();
+        let mut notes = keys.iter().flat_map(|(observed, _)| &observed.node.notes);
+        let pins_retention = may_forget && is_broker && notes.any(|note| note.author == ValueAuthor::Agent);
+
         for (observed, wanted) in &keys {
-            self.plan_key(roles, observed, wanted, &mut plan);
+            let rules = KeyRules { observed, wanted };
+            plan.differs |= rules.live_line().is_some_and(|line| !is_same(Some(line), observed.present()));
+
+            let of_cluster = if is_broker && !may_forget { self.plan_cluster(rules, &mut plan) } else { None };
+            // Without its own value, the node would use the outdated one of the cluster meanwhile.
+            if of_cluster.as_ref().is_none_or(|planned| planned.kind != ClusterChangeKind::NewValue) {
+                self.plan_node(rules, pins_retention && observed.key == RETENTION_TIME, &mut plan);
+            }
+            plan.cluster.extend(of_cluster);
         }
         plan
     }
 
-    fn plan_key(
-        &mut self,
-        roles: ProcessRoles,
-        observed: &ObservedKey<'_>,
-        wanted: &LiveValue,
-        plan: &mut PropertyPlan,
-    ) {
-        let key = observed.key;
-        let intent = note::intent(wanted);
-        let node_author = self.of_node.entry(key).or_default().next_author(&observed.node, &intent);
-        let mut cluster_author = self.of_cluster.entry(key).or_default().next_author(&observed.cluster, &intent);
+    fn plan_cluster(&mut self, rules: KeyRules<'_>, plan: &mut PropertyPlan) -> Option<ClusterChange> {
+        let KeyRules { observed, wanted } = rules;
+        let ObservedKey { key, cluster, .. } = observed;
 
-        // Kafka has copied this value from the file at its first start.
-        if key == MIN_INSYNC_REPLICAS && is_same(observed.cluster.value, wanted.text()) {
-            cluster_author = ValueAuthor::Agent;
-        }
-
-        // The settings of the brokers decide about a value of the cluster. For a dedicated controller, it is an override.
-        if roles.is_broker() {
-            plan.cluster.extend(cluster_change(observed, wanted, cluster_author));
-        } else if observed.cluster.value.is_some() {
-            cluster_author = ValueAuthor::Person;
-        }
-
-        // Without its own value, the node would use the outdated one of the cluster meanwhile.
-        if plan.cluster.iter().any(|planned| planned.change.key == key && planned.kind == ClusterChangeKind::NewValue) {
-            return plan.differing.push(key);
-        }
-
-        let node_value = match node_author {
-            ValueAuthor::Person => observed.node.value.map(str::to_owned),
-            ValueAuthor::Agent => next_node_value(observed, wanted),
+        // Kafka copies this value from the file at its first start.
+        let is_copy = *key == MIN_INSYNC_REPLICAS && is_same(cluster.value, wanted.line.text());
+        let new_author = if is_copy { ValueAuthor::Agent } else { ValueAuthor::Person };
+        let note = self.of_cluster.entry(key).or_default().observe(cluster, &wanted.line, new_author);
+        let Some((value, note)) = cluster.value.zip(note) else {
+            return KeyChange::of_agent(rules, cluster, None).map(ClusterChange::new);
         };
-        plan.node.extend(KeyChange::new(key, &observed.node, node_value.as_deref(), node_author, &intent));
 
-        let is_by_hand = node_author == ValueAuthor::Person || cluster_author == ValueAuthor::Person;
-        if !is_by_hand {
-            plan.add_managed(observed, wanted);
+        let next = match note.author {
+            ValueAuthor::Person => rules.replacement(value, &note),
+            ValueAuthor::Agent => rules.of_cluster(value, &note),
+        };
+        if next.is_some() {
+            return KeyChange::of_agent(rules, cluster, next).map(ClusterChange::new);
         }
 
-        // A person's value for a key without a line contradicts nothing.
-        let is_free = is_by_hand && *wanted == LiveValue::Default;
-        if !is_free && !is_same(observed.resolve(wanted), observed.present()) {
-            plan.differing.push(key);
+        if note.author == ValueAuthor::Agent {
+            let is_longer = observed.at_start().is_some_and(|at_start| keeps_less(key, at_start, value));
+            plan.needs_cluster_value |= is_longer && observed.has_override(wanted);
+            if !wanted.is_live {
+                plan.managed.push(key);
+            }
+            if rules.is_superseded(value) {
+                let change = KeyChange::of_agent(rules, cluster, None)?;
+                return Some(ClusterChange { kind: ClusterChangeKind::CleanUp, change });
+            }
         }
+        plan.keep(rules, cluster, note).map(ClusterChange::new)
+    }
+
+    fn plan_node(&mut self, rules: KeyRules<'_>, is_pinned: bool, plan: &mut PropertyPlan) {
+        let KeyRules { observed, wanted } = rules;
+        let ObservedKey { key, node, cluster, .. } = observed;
+
+        let note = self.of_node.entry(key).or_default().observe(node, &wanted.line, ValueAuthor::Person);
+        if let Some((value, note)) = node.value.zip(note)
+            && note.author == ValueAuthor::Person
+        {
+            let line = rules.replacement(value, &note);
+            if line.is_some() && (cluster.value.is_none() || is_same(cluster.value, line)) {
+                return plan.set_on_node(rules, line);
+            }
+            let notes = plan.keep(rules, node, note);
+            return plan.node.extend(notes);
+        }
+
+        let own = rules.of_node();
+        if cluster.value.is_some() {
+            return plan.set_on_node(rules, own.as_deref());
+        }
+
+        let next = own.as_deref().or(observed.at_start());
+        let is_pinned = is_pinned && !is_same(next, observed.default.as_deref());
+        plan.set_on_node(rules, if is_pinned { next } else { own.as_deref() });
+        plan.held.extend(next.and_then(|next| HeldValue::of(rules, next)).map(|held| (*key, held)));
     }
 }
 
 impl PropertyPlan {
-    fn add_managed(&mut self, observed: &ObservedKey<'_>, wanted: &LiveValue) {
-        let key = observed.key;
-        if observed.dynamic().is_some() {
-            self.managed.push(key);
-            self.has_own_value |= observed.node.value.is_some() || key != MIN_INSYNC_REPLICAS;
-        }
-
-        match observed.resolve(wanted) {
-            None if observed.at_start.is_some() => self.needing_restart.push((key, "has no default to return to")),
-            Some(goal) if !is_same_value(&observed.without_restart(goal), goal) => {
-                self.needing_restart.push((key, "can only double or halve"));
-            }
-            Some(goal) if key == MIN_INSYNC_REPLICAS => {
-                let present = observed.present().and_then(|value| value.parse().ok());
-                self.higher_min_isr = goal.parse().ok().filter(|goal| Some(*goal) > present);
-            }
-            Some(_) | None => {}
-        }
-    }
-
     pub fn is_in_force(&self) -> bool {
-        self.differing.is_empty()
+        let mut changes = self.cluster.iter().map(|planned| planned.kind);
+        let is_changing =
+            self.node.iter().any(KeyChange::has_new_value) || changes.any(|kind| kind == ClusterChangeKind::NewValue);
+        !self.differs && !is_changing && self.held.is_empty()
     }
 
-    /// Whether nothing is to be done, and the agents have no value that they would have to withdraw.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.is_in_force() && self.node.is_empty() && !self.has_own_value
+    pub(crate) fn has_unapplied(&self) -> bool {
+        self.held.values().any(|held| matches!(held, HeldValue::Unapplied(_)))
+    }
+
+    fn set_on_node(&mut self, rules: KeyRules<'_>, value: Option<&str>) {
+        let observed = rules.observed;
+        self.node.extend(KeyChange::of_agent(rules, &observed.node, value));
+        if observed.node.value.is_some() {
+            self.managed.push(observed.key);
+        }
+
+        if observed.key == MIN_INSYNC_REPLICAS {
+            let next = value.or(observed.cluster.value).or(observed.at_start());
+            let [next, present] = [next, observed.present()].map(|value| value?.parse::<u32>().ok());
+            self.higher_min_isr = if next > present { next } else { None };
+        }
+    }
+
+    /// Leaves a value as it is, and returns the change of its notes. A person's value needs one only if a line can replace it.
+    fn keep(&mut self, rules: KeyRules<'_>, stored: &DynamicValue<'_>, note: ValueNote) -> Option<KeyChange> {
+        let key = rules.observed.key;
+        if rules.contradiction(stored.value?, &note).is_some() {
+            self.held.insert(key, HeldValue::ByPerson);
+        }
+
+        let needs_note = rules.wanted.is_live || note.author == ValueAuthor::Agent;
+        KeyChange::new(key, stored, stored.value, needs_note.then_some(note))
+    }
+
+    /// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. That happens if 0.5.0
+    /// has left a thread pool halfway to the size that the file has now.
+    fn add_unapplied(&mut self, observed: &ObservedKey<'_>) {
+        let source = if observed.node.value.is_some() { ConfigSource::Node } else { ConfigSource::Cluster };
+        self.held.insert(observed.key, HeldValue::Unapplied(source));
+
+        if observed.node.value.is_some_and(|value| observed.step_to(value) != value) {
+            self.node.extend(KeyChange::new(observed.key, &observed.node, None, None));
+        }
     }
 }
 
-/// Leaves the dynamic configs that are overrides to report. For a key that no plan covers, the notes decide.
-pub(crate) fn remove_own_values(configs: &mut Vec<NodeConfig>, plan: Option<&PropertyPlan>) {
-    let notes = Vec::from_iter(configs.extract_if(.., |config| config.key.starts_with(NOTE_PREFIX)));
-    configs.retain(|config| {
-        let key = config.key.as_str();
-        let mut of_key = notes.iter().filter_map(|note| ValueNote::parse(key, &note.key));
-        match plan {
-            Some(plan) if plan.managed.contains(&key) => false,
-            Some(plan) if plan.differing.contains(&key) => true,
-            Some(_) | None => of_key.all(|note| note.author == ValueAuthor::Person),
+impl HeldValue {
+    /// Why the node keeps `value`; `None` if the settings want that.
+    fn of(rules: KeyRules<'_>, value: &str) -> Option<Self> {
+        let KeyRules { observed, wanted } = rules;
+        let next = rules.after_restart()?;
+        if !wanted.is_live || is_same(Some(value), Some(next)) {
+            return None;
         }
-    });
+        if rules.live_line().is_some() && observed.has_override(wanted) {
+            return Some(Self::ByOverride(observed.at_start()?.to_owned()));
+        }
+        Some(Self::UntilRestart { present: value.to_owned(), next: next.to_owned() })
+    }
+}
+
+/// Leaves the dynamic configs that are overrides to report. Without a plan, the authors of the agents' keys are unknown.
+pub(crate) fn remove_own_values(
+    configs: &mut Vec<NodeConfig>,
+    wanted: Option<&WantedProperties>,
+    plan: Option<&PropertyPlan>,
+) {
+    configs.retain(|config| !config.key.starts_with(NOTE_PREFIX));
+    if let Some(plan) = plan {
+        configs.retain(|config| !plan.managed.contains(&config.key.as_str()));
+    } else if let Some(wanted) = wanted {
+        configs.retain(|config| !wanted.values.contains_key(config.key.as_str()));
+    }
 }
 
 impl ValueMemory {
-    /// Who decides about the value from now on.
-    fn next_author(&mut self, stored: &DynamicValue<'_>, intent: &str) -> ValueAuthor {
-        let last_intent = self.intent.replace(intent.to_owned());
+    /// The note about the stored value. A value that is seen for the first time gets one with `new_author`.
+    fn observe(&mut self, stored: &DynamicValue<'_>, line: &LiveValue, new_author: ValueAuthor) -> Option<ValueNote> {
+        let intent = note::intent(line);
+        let last_intent = self.intent.replace(intent.clone());
         let remembered = self.note.take();
-        let Some(value) = stored.value else { return ValueAuthor::Agent };
+        let value = stored.value?;
 
         // If both the value and the settings have changed since the last observation, the settings count as newer.
         let earlier_intent = last_intent.as_ref().or(stored.notes.first().map(|note| &note.intent));
-        let of_new_value = ValueNote::new(ValueAuthor::Person, earlier_intent.map_or(intent, String::as_str), value);
+        let of_new_value = ValueNote::new(new_author, earlier_intent.unwrap_or(&intent), value);
         let known = stored.notes.iter().chain(&remembered).find(|note| note.is_about(value));
 
-        let note = self.note.insert(known.cloned().unwrap_or(of_new_value));
-        if note.intent == intent { note.author } else { ValueAuthor::Agent }
+        self.note = Some(known.cloned().unwrap_or(of_new_value));
+        self.note.clone()
+    }
+}
+
+impl ClusterChange {
+    fn new(change: KeyChange) -> Self {
+        let kind = if change.has_new_value() { ClusterChangeKind::NewValue } else { ClusterChangeKind::OnlyNotes };
+        Self { kind, change }
     }
 }
 
 impl KeyChange {
-    /// `None` if Kafka has this value and its note already.
-    fn new(
-        key: &'static str,
-        stored: &DynamicValue<'_>,
-        value: Option<&str>,
-        author: ValueAuthor,
-        intent: &str,
-    ) -> Option<Self> {
+    fn of_agent(rules: KeyRules<'_>, stored: &DynamicValue<'_>, value: Option<&str>) -> Option<Self> {
+        let note = value.map(|value| ValueNote::new(ValueAuthor::Agent, &note::intent(&rules.wanted.line), value));
+        Self::new(rules.observed.key, stored, value, note)
+    }
+
+    /// `None` if Kafka has this value and this note already.
+    fn new(key: &'static str, stored: &DynamicValue<'_>, value: Option<&str>, note: Option<ValueNote>) -> Option<Self> {
         let mut writes = BTreeMap::new();
         if value != stored.value {
             writes.insert(key.to_owned(), value.map(str::to_owned));
         }
 
-        let note = value.map(|value| ValueNote::new(author, intent, value));
         for outdated in stored.notes.iter().filter(|stored| Some(*stored) != note.as_ref()) {
             writes.insert(outdated.name(key), None);
         }
@@ -217,61 +299,4 @@ impl KeyChange {
     pub fn has_new_value(&self) -> bool {
         self.writes.contains_key(self.key)
     }
-}
-
-/// A node never hides a value of the cluster, which is either a person's or from the newest settings.
-fn next_node_value(observed: &ObservedKey<'_>, wanted: &LiveValue) -> Option<String> {
-    let next = match observed.cluster.value {
-        Some(value) => observed.step_to(value),
-        None => observed.step_to(&observed.without_restart(observed.resolve(wanted)?)),
-    };
-    let without_own = observed.cluster.value.or(observed.at_start.as_deref());
-    (!is_same(Some(&next), without_own)).then_some(next)
-}
-
-/// A value of the cluster is replaced and not deleted, because the nodes would return to their outdated files meanwhile.
-fn cluster_change(observed: &ObservedKey<'_>, wanted: &LiveValue, author: ValueAuthor) -> Option<ClusterChange> {
-    let ObservedKey { key, cluster, .. } = observed;
-    let intent = note::intent(wanted);
-    let value = match author {
-        ValueAuthor::Person => cluster.value,
-        ValueAuthor::Agent => cluster.value.and(observed.resolve(wanted)),
-    };
-    if let Some(change) = KeyChange::new(key, cluster, value, author, &intent) {
-        let kind = if change.has_new_value() { ClusterChangeKind::NewValue } else { ClusterChangeKind::OnlyNotes };
-        return Some(ClusterChange { kind, change });
-    }
-
-    // With eligible leader replicas, Kafka refuses to delete that key (KIP-966).
-    if author == ValueAuthor::Person || *key == MIN_INSYNC_REPLICAS || !is_same(value, observed.at_start.as_deref()) {
-        return None;
-    }
-    Some(ClusterChange {
-        kind: ClusterChangeKind::CleanUp,
-        change: KeyChange::new(key, cluster, None, author, &intent)?,
-    })
-}
-
-/// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. After a restart, that
-/// happens with the size of a thread pool that is too far from the file.
-fn repair_plan(keys: &[(ObservedKey<'_>, &LiveValue)]) -> PropertyPlan {
-    let mut plan = PropertyPlan::default();
-    for (observed, wanted) in keys.iter().filter(|(observed, _)| observed.is_unapplied()) {
-        let key = observed.key;
-        let source = if observed.node.value.is_some() { ConfigSource::Node } else { ConfigSource::Cluster };
-        plan.unapplied.push((key, source));
-        plan.differing.push(key);
-
-        if observed.dynamic().is_some_and(|value| observed.step_to(value) != value) {
-            let next = next_node_value(observed, wanted);
-            plan.node.extend(KeyChange::new(
-                key,
-                &observed.node,
-                next.as_deref(),
-                ValueAuthor::Agent,
-                &note::intent(wanted),
-            ));
-        }
-    }
-    plan
 }

@@ -17,8 +17,7 @@ const NEEDS_NO_RESTART: [&str; 5] = [
 ];
 
 /// Those of the samples that Kafka changes while it runs.
-const LIVE_PROPERTIES: [&str; 4] =
-    ["log.retention.hours", "num.replica.fetchers", "num.io.threads", "min.insync.replicas"];
+const LIVE_PROPERTIES: [&str; 2] = ["log.retention.hours", "min.insync.replicas"];
 
 const UNUSED_VALUES: &str = "kraftlet.dev/unused-values";
 

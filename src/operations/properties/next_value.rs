@@ -1,0 +1,116 @@
+//! Decides which value one key gets next. These rules hold the invariant about retentions in `src/lib.rs`.
+
+use crate::cluster::{LiveValue, WantedValue, is_same_value, keeps_less, keeps_more};
+use crate::kafka::MIN_INSYNC_REPLICAS;
+use crate::operations::properties::note::ValueNote;
+use crate::operations::properties::observed::{ObservedKey, is_same};
+
+#[derive(Clone, Copy)]
+pub(super) struct KeyRules<'a> {
+    pub observed: &'a ObservedKey<'a>,
+    pub wanted: &'a WantedValue,
+}
+
+impl<'a> KeyRules<'a> {
+    /// The line that replaces a value of a person: one that has changed since, and is not known to be a revert. The agent
+    /// cannot recognise every revert, so no line shortens such a retention.
+    pub(super) fn replacement(self, value: &str, note: &ValueNote) -> Option<&'a str> {
+        let line = self.contradiction(value, note)?;
+        let is_new = self.wanted.is_ordered && !self.wanted.is_in_file();
+        (is_new && !keeps_less(self.observed.key, line, value)).then_some(line)
+    }
+
+    /// The line, if it has changed since a person set this value, and has another one.
+    pub(super) fn contradiction(self, value: &str, note: &ValueNote) -> Option<&'a str> {
+        let line = self.live_line()?;
+        (!note.is_for(&self.wanted.line) && !is_same_value(line, value)).then_some(line)
+    }
+
+    /// What replaces the agents' value of the cluster. It is not deleted, because the brokers would return to their files.
+    pub(super) fn of_cluster(self, value: &'a str, note: &ValueNote) -> Option<&'a str> {
+        if !self.wanted.is_live || note.is_for(&self.wanted.line) {
+            return None;
+        }
+        match &self.wanted.line {
+            LiveValue::Text(line) | LiveValue::Derived(line) => self.permits(line, value).then_some(line),
+            LiveValue::Default => self.longer_default(value),
+            LiveValue::Reference(_) => None,
+        }
+    }
+
+    /// Whether the agents' value of the cluster can go, once all brokers have restarted with the present settings.
+    pub(super) fn is_superseded(self, value: &str) -> bool {
+        // With eligible leader replicas, Kafka refuses to delete that key (KIP-966).
+        let key = self.observed.key;
+        let Some(at_start) = self.observed.at_start() else { return false };
+        if key == MIN_INSYNC_REPLICAS || !self.wanted.is_in_file() {
+            return false;
+        }
+
+        let needed_restart = !self.wanted.is_live && self.wanted.line != LiveValue::Default;
+        needed_restart || is_same_value(at_start, value) || keeps_more(key, at_start, value)
+    }
+
+    /// The agent's value for its node; `None` where the file or a value of the cluster counts.
+    pub(super) fn of_node(self) -> Option<String> {
+        let at_start = self.observed.at_start();
+
+        // A node never hides a value of the cluster. It repeats one that a person may delete because the settings have it.
+        if let Some(of_cluster) = self.observed.cluster.value {
+            let line = self.live_line()?;
+            let is_needed = is_same_value(line, of_cluster) && keeps_less(self.observed.key, at_start?, line);
+            return is_needed.then(|| line.to_owned());
+        }
+
+        let present = self.observed.present()?;
+        let goal = self.goal(present)?;
+        let next = self.observed.step_to(if self.permits(goal, present) { goal } else { present });
+        (!is_same(Some(&next), at_start)).then_some(next)
+    }
+
+    /// The value that a new pod would have without dynamic configs.
+    pub(super) fn after_restart(self) -> Option<&'a str> {
+        if self.wanted.is_in_file() && self.live_line().is_none() {
+            return self.observed.at_start();
+        }
+        self.wanted.line.text().or(self.observed.default.as_deref())
+    }
+
+    pub(super) fn live_line(self) -> Option<&'a str> {
+        if self.wanted.is_live { self.wanted.line.named() } else { None }
+    }
+
+    fn goal(self, present: &'a str) -> Option<&'a str> {
+        let Self { observed, wanted } = self;
+        if let Some(line) = wanted.line.named()
+            && (wanted.is_live || is_same_value(line, present))
+            && !self.yields_to_override(line)
+        {
+            return Some(line);
+        }
+        if wanted.is_in_file() {
+            return observed.at_start();
+        }
+
+        // The file has a cut, and its revert has removed the line.
+        if wanted.is_live && wanted.line == LiveValue::Default && !observed.has_override(wanted) {
+            return self.longer_default(present).or(Some(present));
+        }
+        Some(present)
+    }
+
+    /// An override hides a line, as it does without the agent. A line that is applied already stays, unless it keeps less.
+    fn yields_to_override(self, line: &str) -> bool {
+        let Self { observed, wanted } = self;
+        let is_shorter = observed.at_start().is_some_and(|value| keeps_more(observed.key, value, line));
+        observed.has_override(wanted) && (observed.node.value.is_none() || is_shorter)
+    }
+
+    fn longer_default(self, present: &str) -> Option<&'a str> {
+        self.observed.default.as_deref().filter(|default| keeps_more(self.observed.key, default, present))
+    }
+
+    fn permits(self, next: &str, present: &str) -> bool {
+        self.wanted.is_ordered || !keeps_less(self.observed.key, next, present)
+    }
+}
