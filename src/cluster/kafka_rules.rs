@@ -114,7 +114,10 @@ pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict
             strict_properties
         }
         // A plug-in may read a key of clients.
-        ConfigLineEffect::Used | ConfigLineEffect::Misplaced { .. } | ConfigLineEffect::Unknown => false,
+        ConfigLineEffect::Used
+        | ConfigLineEffect::Misplaced { .. }
+        | ConfigLineEffect::Unknown
+        | ConfigLineEffect::UnknownLogKey => false,
     };
     messages(lines, version).filter(|(effect, _)| is_refused(effect)).map(|(_, message)| message).collect()
 }
@@ -126,6 +129,7 @@ pub(crate) fn ignored_findings(lines: &[PropertyLine], version: KafkaVersion) ->
         ConfigLineEffect::Removed { .. }
         | ConfigLineEffect::NeedsRelease(_)
         | ConfigLineEffect::Misspelt(_)
+        | ConfigLineEffect::UnknownLogKey
         | ConfigLineEffect::Misplaced { .. } => Some(Finding::warning(Reason::PropertiesUnused, message)),
         ConfigLineEffect::Unknown => Some(Finding::note(Reason::PropertiesUnused, message)),
     });
@@ -163,6 +167,7 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
                 format!("{ignored}; it is a key of {owners}, and brokers have {instead}")
             }
             ConfigLineEffect::Unknown => format!("{ignored}; it is kept for plug-ins"),
+            ConfigLineEffect::UnknownLogKey => format!("{ignored}; it has no such setting for its logs"),
         };
         Some((effect, finding::truncated_message(&format!("{} ({}): {message}", line.key, line.origin))))
     })

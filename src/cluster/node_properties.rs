@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::base::{Finding, HasReason, Severity};
+use crate::base::{Finding, HasReason, Reason, Severity};
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
-use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal};
+use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal, property_warning};
 use crate::cluster::property_keys::AUTHORIZER_KEY;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::ServerProperties;
@@ -55,6 +55,8 @@ pub fn node_properties(
     topology_rules::check_replication(&mut check);
     let mut findings = check.findings;
     findings.extend(access_warnings);
+    findings
+        .extend(properties.hidden_lines().iter().map(|message| property_warning(Reason::PropertiesUnused, message)));
     let violations = principal_mapping::mapping_violations(cluster, node, &properties.lines);
     findings.extend(violations.iter().map(|message| property_refusal(message)));
     findings.extend(topology_rules::settings_findings(cluster, node.namespace.as_deref()));
@@ -71,15 +73,10 @@ pub fn pool_warnings(
     variable_lines: Vec<PropertyLine>,
     unseen: UnseenInputs,
 ) -> Vec<String> {
-    let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
-    lines.extend(variable_lines);
-    let node = cluster.first_node(pool, namespace);
-    let Some(node) = node.filter(|_| lines.len() <= MAX_LINES_OUTSIDE_POD) else { return Vec::new() };
-    let run_folder = cluster.templates.run_folder.to_string();
-    let context = RenderContext { node: &node, run_folder: Path::new(&run_folder), store_passwords: &BTreeMap::new() };
-    let checked = match node_properties(cluster, &context, lines, unseen) {
-        Ok(checked) => checked,
-        Err(error) => return vec![format!("init will refuse: {error} [{}]", error.reason())],
+    let checked = match check_pool(cluster, pool, namespace, variable_lines, unseen) {
+        Some(Ok(checked)) => checked,
+        Some(Err(error)) => return vec![format!("init will refuse: {error} [{}]", error.reason())],
+        None => return Vec::new(),
     };
     let render = |finding: &Finding| {
         if finding.is_refusal() {
@@ -99,6 +96,40 @@ pub fn pool_warnings(
         }
     }
     warnings
+}
+
+/// The messages with which `init` would refuse the first pod of a pool, unless one of its files replaces a line.
+pub(crate) fn pool_refusals(
+    cluster: &Cluster,
+    pool: &Pool,
+    namespace: &str,
+    variable_lines: Vec<PropertyLine>,
+) -> Vec<String> {
+    match check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties) {
+        Some(Ok(checked)) => checked.findings.into_iter().filter(Finding::is_refusal).map(|one| one.message).collect(),
+        Some(Err(error)) => vec![error.to_string()],
+        None => Vec::new(),
+    }
+}
+
+/// `None` if the pool has no node, or too many lines.
+fn check_pool(
+    cluster: &Cluster,
+    pool: &Pool,
+    namespace: &str,
+    variable_lines: Vec<PropertyLine>,
+    unseen: UnseenInputs,
+) -> Option<Result<CheckedProperties, TemplateError>> {
+    let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
+    lines.extend(variable_lines);
+    if lines.len() > MAX_LINES_OUTSIDE_POD {
+        return None;
+    }
+
+    let node = cluster.first_node(pool, namespace)?;
+    let run_folder = cluster.templates.run_folder.to_string();
+    let context = RenderContext { node: &node, run_folder: Path::new(&run_folder), store_passwords: &BTreeMap::new() };
+    Some(node_properties(cluster, &context, lines, unseen))
 }
 
 fn merged_properties(

@@ -37,7 +37,7 @@ impl ServerProperties {
     /// The line from which Kafka takes the value of this key. Of the units of a duration, the smallest one wins.
     pub(crate) fn line_in_use(&self, key: &str) -> Option<&PropertyLine> {
         let keys = keys_in_all_units(smallest_unit_key(key));
-        keys.iter().find_map(|key| self.lines.iter().find(|line| line.key == *key))
+        keys.iter().find_map(|key| self.lines.get(self.lines.binary_search_by(|line| line.key.cmp(key)).ok()?))
     }
 
     /// Whether the line in use was added or changed since `before`, and not only uncovered by the removal of another one.

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
-use crate::cluster::{Cluster, ClusterIdentity, Pool, SettingsUpdate, id_refusal};
+use crate::cluster::{Cluster, ClusterIdentity, Pool, PoolVariables, SettingsUpdate, id_refusal};
 use crate::inject::running_revisions::{RunningRevisions, changed_staged_key};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
 };
-use crate::manifest::{InjectionRefusal, parse_settings};
+use crate::manifest::InjectionRefusal;
 use crate::workloads::StatefulSet;
 
 /// The change from one ConfigMap with valid settings to another.
@@ -32,30 +32,30 @@ pub struct ChangeReview<'a> {
 }
 
 /// These refusals protect running nodes, their data and their clients. The settings do not show all that can make such a change safe.
-const OF_RUNNING_CLUSTER: [Reason; 3] =
-    [Reason::ChangeNeedsStages, Reason::LogDirsChanged, Reason::OtherClientsAffected];
+const OF_RUNNING_CLUSTER: [Reason; 4] =
+    [Reason::ChangeNeedsStages, Reason::LogDirsChanged, Reason::OtherClientsAffected, Reason::RetentionDropped];
 
 /// The API server passes on at most 4096 characters of warnings.
 const MAX_WARNINGS: usize = 16;
 
 impl<'a> ChangeReview<'a> {
-    /// `before` are the settings in `old_map`. Fails if those in `new_map` are invalid.
+    /// `before` and `now` are the settings in the two `config_maps`.
     pub fn new(
         before: &'a Cluster,
-        old_map: &'a Value,
-        new_map: &'a Value,
+        now: Arc<Cluster>,
+        config_maps: [&'a Value; 2],
         namespace: &str,
-    ) -> Result<Self, InjectionRefusal> {
-        let now = parse_settings(new_map)?;
+        variables: &PoolVariables,
+    ) -> Self {
+        let [old_map, new_map] = config_maps;
         let is_of_chart = annotation(new_map, REVISION_ANNOTATION).is_some();
-        let findings = SettingsUpdate { before, now: &now, namespace, is_of_chart }.findings();
+        let findings = SettingsUpdate { before, now: &now, namespace, is_of_chart, variables }.findings();
         let revisions = annotation(new_map, REVISION_ANNOTATION).unwrap_or_default().split(',');
         let revisions = revisions.take(now.pools.len()).map(str::to_owned).collect();
         let has_other_revisions = annotation(old_map, REVISION_ANNOTATION) != annotation(new_map, REVISION_ANNOTATION);
         let is_stopped = annotation(new_map, STOPPED_ANNOTATION) == Some("true");
-        let config_maps = [old_map, new_map];
         let findings = findings.into_iter().map(|finding| unless_accepted(finding, config_maps)).collect();
-        Ok(Self { before, now, config_maps, is_of_chart, revisions, has_other_revisions, is_stopped, findings })
+        Self { before, now, config_maps, is_of_chart, revisions, has_other_revisions, is_stopped, findings }
     }
 
     /// A changed key that may need stages. With it, [`Self::check_running`] is due.
@@ -153,6 +153,8 @@ impl<'a> ChangeReview<'a> {
         let reasons = Vec::from_iter(reasons).join(",");
         let lead = if first.reason == Reason::QuorumTypeChanged {
             "Then"
+        } else if first.reason == Reason::PropertiesInvalid {
+            "Only if a file or a variable of the pods mends that,"
         } else {
             "To do it anyway, or if the cluster has never run,"
         };
@@ -178,7 +180,8 @@ fn pool_sizes(cluster: &Cluster) -> BTreeSet<(&String, usize)> {
 }
 
 fn is_acceptable(reason: Reason) -> bool {
-    reason == Reason::QuorumTypeChanged || OF_RUNNING_CLUSTER.contains(&reason)
+    // A property file of the pods may replace an invalid line.
+    matches!(reason, Reason::QuorumTypeChanged | Reason::PropertiesInvalid) || OF_RUNNING_CLUSTER.contains(&reason)
 }
 
 fn protects_running_cluster(finding: &Finding) -> bool {
@@ -238,6 +241,7 @@ mod tests {
 
     use super::*;
     use crate::base::HasReason;
+    use crate::manifest::parse_settings;
 
     const ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
 
@@ -250,7 +254,14 @@ mod tests {
     }
 
     fn check_settings(now: &Value, before: &Value) -> Result<Vec<String>, InjectionRefusal> {
-        ChangeReview::new(&parse_settings(before).unwrap(), before, now, "prod")?.decide(None)
+        ChangeReview::new(
+            &parse_settings(before).unwrap(),
+            parse_settings(now)?,
+            [before, now],
+            "prod",
+            &PoolVariables::new(),
+        )
+        .decide(None)
     }
 
     #[test]

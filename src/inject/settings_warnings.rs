@@ -1,7 +1,8 @@
 //! What `init` would report about the settings, reported when they or their StatefulSet are applied.
 //!
 //! These are warnings, even if `init` refuses: a file or a Secret of the pod may override a value, and the update of
-//! a StatefulSet may be a part of the repair.
+//! a StatefulSet may be a part of the repair. A change that adds such a refusal is refused
+//! (`src/cluster/change/properties.rs`).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +12,8 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{Cluster, Pool, PropertyOrigin, UNKNOWN_VALUE, UnseenInputs};
+use crate::cluster::{Cluster, Pool, UnseenInputs};
+use crate::inject::checks::variables::variable_lines;
 use crate::kubernetes::text;
 use crate::manifest::KafkaContainer;
 
@@ -63,14 +65,7 @@ fn external_name_warnings(cluster: &Cluster, namespace: &str) -> Vec<String> {
 pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, namespace: Option<&str>) -> Vec<String> {
     let Ok(kafka) = KafkaContainer::find(template) else { return Vec::new() };
     let environment = cluster::entry_point_environment(kafka.list("env"));
-    let mut lines = cluster::properties_from_variables(&environment, kafka.profile(), cluster).unwrap_or_default();
-    // The values from other objects are empty here.
-    let literals = cluster::literal_environment(kafka.list("env"));
-    for line in &mut lines {
-        if matches!(&line.origin, PropertyOrigin::Environment(variable) if !literals.contains_key(variable)) {
-            UNKNOWN_VALUE.clone_into(&mut line.value);
-        }
-    }
+    let lines = variable_lines(template, cluster);
     let folder = Path::new(&cluster.properties_folder);
     let mut mounts = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));
     let has_files = mounts.any(|path| folder.starts_with(path) || Path::new(path).starts_with(folder));

@@ -5,6 +5,7 @@
 mod review_paths;
 mod serving_certificate;
 mod memory_estimate;
+mod whole_stateful_set;
 mod zones;
 mod metrics;
 mod check_slots;

@@ -9,7 +9,7 @@ use kube::core::params::ListParams;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
-use crate::cluster::{Cluster, IDENTITY_KEY};
+use crate::cluster::{Cluster, IDENTITY_KEY, PoolVariables};
 use crate::inject::{AdmissionRequest, ChangeReview, InjectionPlan, PlanResult, RunningRevisions};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, TENANT_PAGE_SIZE, annotation,
@@ -18,6 +18,7 @@ use crate::kubernetes::{
 use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
 use crate::webhook::state_keeper::COPY_INTERVAL;
+use crate::webhook::whole_stateful_set;
 use crate::workloads::{Pod, StatefulSet};
 use crate::{inject, manifest, state};
 
@@ -27,6 +28,10 @@ pub(crate) struct SettingsChange<'a, F> {
     /// Is called before each request to the API server.
     pub count_read: F,
 }
+
+/// These limit the reads and the memory of a review. They suffice for two pools in each zone, with a hundred variables.
+const MAX_POOLS_WITH_VARIABLES: usize = 8;
+const MAX_VARIABLE_BYTES: usize = 8 * 1024;
 
 impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     /// Puts the warnings about the change before those of `plan`, because the API server drops the last of many.
@@ -65,7 +70,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let mut warnings = Vec::new();
         let Ok(cluster) = manifest::parse_settings(before) else { return Ok(warnings) };
         if !after.is_null() {
-            let mut review = ChangeReview::new(&cluster, before, after, namespace)?;
+            let now = manifest::parse_settings(after)?;
+            let variables = self.read_variables(&cluster, &now).await?;
+            let mut review = ChangeReview::new(&cluster, now, [before, after], namespace, &variables);
             let sets = self.read_stateful_sets(review.needed_stateful_sets()).await?;
             review.check_stopped(&sets);
             review.admit_revert(&sets);
@@ -125,6 +132,27 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             )
         })?;
         Ok(running)
+    }
+
+    /// The variables that may hide a changed property. A StatefulSet that cannot be read counts as one without any.
+    async fn read_variables(&self, before: &Cluster, now: &Cluster) -> Result<PoolVariables, InjectionRefusal> {
+        let mut variables = PoolVariables::new();
+        if before.properties.by_name() == now.properties.by_name() {
+            return Ok(variables);
+        }
+
+        for pool in before.pools.iter().take(MAX_POOLS_WITH_VARIABLES) {
+            (self.count_read)()?;
+            let Ok(Some(set)) = whole_stateful_set::read(self.api, &self.request.namespace, &pool.stateful_set).await
+            else {
+                continue;
+            };
+            let lines = inject::variable_lines(set.pointer("/spec/template").unwrap_or(&Value::Null), now);
+            if lines.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES {
+                variables.insert(pool.stateful_set.clone(), lines);
+            }
+        }
+        Ok(variables)
     }
 
     /// Those that exist.

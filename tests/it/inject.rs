@@ -729,7 +729,9 @@ fn review_settings(new: &Value, old: &Value) -> Result<(), manifest::InjectionRe
     let requested = inject::requested_injection(&admission_request("configmaps", new, old))?;
     assert_eq!(requested, InjectionRequest::NotRequested);
     let Ok(before) = manifest::parse_settings(old) else { return Ok(()) };
-    inject::ChangeReview::new(&before, old, new, "prod")?.decide(None).map(drop)
+    inject::ChangeReview::new(&before, manifest::parse_settings(new)?, [old, new], "prod", &[].into())
+        .decide(None)
+        .map(drop)
 }
 
 #[test]

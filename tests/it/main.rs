@@ -120,6 +120,7 @@ mod kubectl;
 mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
+mod property_changes;
 #[cfg(test)]
 mod sidecar;
 #[cfg(test)]

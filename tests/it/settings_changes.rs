@@ -22,7 +22,7 @@ const CLIENT: &str = "name: CLIENT, port: 9092, for: [clients]";
 const OTHER_NAME: &str = "certificates: {node: {source: {signer: {}}, commonName: other}}";
 
 /// The keys in `changes` replace those of [`BASE`].
-fn config_map(changes: &str) -> Value {
+pub(crate) fn config_map(changes: &str) -> Value {
     let mut settings = yaml::parse(BASE).unwrap().unwrap().value();
     if let Some(changes) = yaml::parse(changes).unwrap() {
         settings.as_object_mut().unwrap().extend(changes.value().as_object().unwrap().clone());
@@ -48,7 +48,7 @@ fn with_replicas(replicas: u32) -> String {
 }
 
 /// The warnings or the refusal. `formed` is that of the cluster's record, if it has one.
-async fn update(old: &Value, new: &Value, formed: Option<bool>) -> Result<Vec<String>, String> {
+pub(crate) async fn update(old: &Value, new: &Value, formed: Option<bool>) -> Result<Vec<String>, String> {
     let objects = FakeApiObjects::default();
     if let Some(formed) = formed {
         let identity = json!({"formatVersion": 1, "clusterId": "q0vKzSbHQm6oXGrJv8mYmA", "formed": formed, "initialControllers": {}});
@@ -56,22 +56,31 @@ async fn update(old: &Value, new: &Value, formed: Option<bool>) -> Result<Vec<St
         let state = json!({"metadata": metadata, "data": {"events.identity.json": identity.to_string()}});
         objects.put("/api/v1/namespaces/prod/configmaps/kraftlet-state", state);
     }
+    update_beside(&objects, "configmaps", old, new).await
+}
+
+pub(crate) async fn update_beside(
+    objects: &FakeApiObjects,
+    resource: &str,
+    old: &Value,
+    new: &Value,
+) -> Result<Vec<String>, String> {
     let request = json!({
-        "uid": "1", "resource": {"resource": "configmaps"}, "operation": "UPDATE", "namespace": "prod",
+        "uid": "1", "resource": {"resource": resource}, "operation": "UPDATE", "namespace": "prod",
         "oldObject": old, "object": new,
     });
-    let response = review(&replica(&objects), request).await;
+    let response = review(&replica(objects), request).await;
     if response["allowed"] == false {
         return Err(response["status"]["message"].as_str().unwrap().to_owned());
     }
     Ok(serde_json::from_value(response["warnings"].clone()).unwrap_or_default())
 }
 
-async fn commit(old: &str, new: &str) -> Result<Vec<String>, String> {
+pub(crate) async fn commit(old: &str, new: &str) -> Result<Vec<String>, String> {
     update(&config_map(old), &config_map(new), Some(true)).await
 }
 
-async fn assert_refused(old: &str, new: &str, want: &str) {
+pub(crate) async fn assert_refused(old: &str, new: &str, want: &str) {
     let refusal = commit(old, new).await.expect_err(new);
     assert!(refusal.contains(want) && !refusal.contains("cluster.yaml"), "{new}: {refusal}");
 }
@@ -270,7 +279,7 @@ async fn ordinary_change_is_admitted_without_a_word() {
         ("kafkaVersion: 4.3.1", ""),
         ("kafkaVersion: 4.3.1", "kafkaVersion: 4.3.0"),
         ("", "namespace: prod\nservice: events\nreload: adminApi\nsuperUsers: ['User:CN=admin']"),
-        ("", "properties: {all: {log.retention.hours: 1}}"),
+        ("", "properties: {all: {log.retention.hours: 200}}"),
         ("", "certificates: {node: {source: {podCertificate: {}}, lifetime: 2d}}"),
         ("", &listeners(&[CLIENT, INTERNAL, CONTROLLER, "name: MORE, port: 9094, for: [clients]"])),
         ("", &with_replicas(5)),
@@ -352,5 +361,16 @@ async fn right_that_matches_no_client_gets_a_warning() {
     ] {
         let warnings = commit(more, &format!("{more}clients: {{allow: [{{{entry}}}]}}")).await.unwrap().concat();
         assert_eq!(warnings.contains("clients.allow[0]"), want, "{entry}: {warnings}");
+    }
+}
+
+#[tokio::test]
+async fn withdrawal_under_keep_acls_gets_a_warning() {
+    for keeps in [true, false] {
+        let allow = |topic| {
+            format!("clients: {{allow: [{{principal: 'User:CN=a', consume: ['{topic}'], keepAcls: {keeps}}}]}}")
+        };
+        let warnings = commit(&allow("*"), &allow("orders")).await.unwrap().concat();
+        assert_eq!(warnings.contains("User:CN=a keeps its ACLs for \"*\""), keeps, "{warnings}");
     }
 }

@@ -134,8 +134,14 @@ impl<'a> ChangingCluster<'a> {
             self.cluster.edit_settings(|text| text.replace(&old.replace('@', &folder), &new.replace('@', &folder)))?;
         }
         let now = parse_settings("now", &fs::read(self.cluster.settings_file())?)?;
-        let findings =
-            SettingsUpdate { before: &before, now: &now, namespace: "default", is_of_chart: false }.findings();
+        let findings = SettingsUpdate {
+            before: &before,
+            now: &now,
+            namespace: "default",
+            is_of_chart: false,
+            variables: &[].into(),
+        }
+        .findings();
         let claim = format!("the rules {} {edits:?}", if is_admitted { "admit" } else { "refuse" });
         let is_refused = findings.iter().any(Finding::is_refusal);
         self.context.verify_observed(&claim, is_refused != is_admitted, format_args!("{findings:?}"))

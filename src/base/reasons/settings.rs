@@ -110,9 +110,15 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The settings have properties for a role that no pool has, or [not for all nodes that read
     /// them](kafka-configuration.md#which-nodes-read-a-property). `properties.broker` does not apply to combined nodes.
+    /// Or a variable, a file or another unit hides a line.
     ///
-    /// Move them to `properties.all`, or to the role of the pool.
+    /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one.
     PropertiesUnused,
+
+    /// A change removes the line of a retention, so that Kafka would delete records by a value that the change does not name.
+    ///
+    /// Write the line that the message shows. See [What the webhook checks](kafka-configuration.md#what-the-webhook-checks).
+    RetentionDropped,
 
     /// The percentage at which certificates are renewed is out of range.
     ///

@@ -6,7 +6,7 @@ use crate::base::{Finding, Reason};
 use crate::cluster::access_rules::{
     ALLOW_EVERYONE_KEY, broker_lines, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
 };
-use crate::cluster::change::update::{SettingsUpdate, needs_care};
+use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
 use crate::cluster::client_rights::RightKind;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::Authorizer;
@@ -15,7 +15,16 @@ use crate::cluster::settings::Authorizer;
 type Resources<'a> = (&'static str, &'a str);
 
 pub(super) fn other_clients(update: SettingsUpdate<'_>) -> Vec<Finding> {
-    closed_or_opened(update).into_iter().chain(anonymous_super_users(update)).collect()
+    closed_or_opened(update).into_iter().chain(anonymous_super_users(update)).chain(kept_acls(update)).collect()
+}
+
+fn kept_acls(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
+    let mut rights = before.rights.entries.iter();
+    let (right, _) = rights.find(|(right, entry)| entry.keeps_acls && !now.rights.entries.contains_key(right))?;
+    Some(without_effect(&format!(
+        "clients.allow: because of keepAcls, {} keeps its ACLs for {:?}; to withdraw them, delete them with kafka acls --remove",
+        right.principal, right.pattern
+    )))
 }
 
 fn closed_or_opened(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {

@@ -7,4 +7,5 @@ mod credentials;
 mod access;
 mod disks;
 mod notices;
+pub(super) mod properties;
 pub(super) mod rules;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::base::{Finding, named_enum};
 use crate::cluster::change::update::SettingsUpdate;
-use crate::cluster::change::{access, connections, credentials, disks, members, notices};
+use crate::cluster::change::{access, connections, credentials, disks, members, notices, properties};
 
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeRule {
@@ -78,10 +78,11 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["properties"],
         kind: ChangeKind::Restart,
-        note: "[Some change at once](kafka-configuration.md#changes-without-a-restart). Kafka keeps the \
+        note: "[Defaults for topics change at once](kafka-configuration.md#changes-without-a-restart), and \
+               [harmful changes are refused](kafka-configuration.md#what-the-webhook-checks). Kafka keeps the \
                values with which it has created its internal topics. Old and new nodes must accept each other's \
                passwords and ciphers.",
-        check: Some(notices::properties),
+        check: Some(properties::check),
     },
     ChangeRule {
         keys: &["pools[].roles[]"],

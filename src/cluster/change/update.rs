@@ -1,10 +1,13 @@
 //! Two versions of the settings, and the connections between their nodes during a rolling restart.
 
+use std::collections::BTreeMap;
+
 use crate::base::{Finding, Reason};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::pool::Pool;
 use crate::cluster::property_check::property_warning;
+use crate::cluster::property_line::PropertyLine;
 
 #[derive(Debug, Clone, Copy)]
 pub struct SettingsUpdate<'a> {
@@ -14,7 +17,11 @@ pub struct SettingsUpdate<'a> {
     pub namespace: &'a str,
     /// Whether the same commit changes the StatefulSets.
     pub is_of_chart: bool,
+    pub variables: &'a PoolVariables,
 }
+
+/// The properties from the variables of each stored StatefulSet, by its name. Those of a missing one are unknown.
+pub type PoolVariables = BTreeMap<String, Vec<PropertyLine>>;
 
 /// What a node connects to another one for.
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +47,11 @@ impl<'a> SettingsUpdate<'a> {
         self.before.pools.iter().filter_map(|old| Some((old, self.now.pool(&old.stateful_set)?)))
     }
 
-    /// The first node of each of those pools. Templates differ for it if they differ for the others.
+    pub(super) fn variables_of(self, pool: &Pool) -> &'a [PropertyLine] {
+        self.variables.get(&pool.stateful_set).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// The first node of each kept pool. Templates differ for it if they differ for the others.
     pub(super) fn kept_nodes(self) -> impl Iterator<Item = (ClusterNode, ClusterNode)> {
         self.kept_pools().filter_map(move |(old, new)| {
             self.before.first_node(old, self.namespace).zip(self.now.first_node(new, self.namespace))

@@ -1,14 +1,14 @@
-//! Variables of Kafka's container that `init` certainly refuses.
+//! Variables of Kafka's container that `init` certainly refuses, or whose removal deletes records.
 
 use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{AUTHORIZER_KEY, Cluster};
+use crate::cluster::{AUTHORIZER_KEY, Cluster, Pool, PropertyLine, PropertyOrigin, UNKNOWN_VALUE};
 use crate::kafka::config_key;
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 
-/// Refuses a pod template that gains such a variable. Nothing overrides a variable, and the running agents do not see
+/// Refuses a pod template that gains an invalid variable. Nothing overrides a variable, and the running agents do not see
 /// it, so they would let a pod stop that cannot start again. One that the old template has too does not block a repair.
 pub(crate) fn check_update(old: &Value, new: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     let (Ok(old), Ok(new)) = (KafkaContainer::find(old), KafkaContainer::find(new)) else { return Ok(()) };
@@ -34,4 +34,35 @@ pub(crate) fn check_update(old: &Value, new: &Value, cluster: &Cluster) -> Resul
     }
     let message = format!("container {}: init would refuse the next pod: {}", new.name, problems.join("; "));
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
+}
+
+/// Refuses a pod template that loses the variable of a retention, unless the settings name the new one.
+pub(crate) fn check_retention(
+    old: &Value,
+    new: &Value,
+    cluster: &Cluster,
+    pool: &Pool,
+) -> Result<(), InjectionRefusal> {
+    let [before, now] =
+        [old, new].map(|template| cluster::pool_properties(cluster, pool, &variable_lines(template, cluster)));
+    match cluster::shorter_retentions(&before, &now).find(|shorter| shorter.new.is_none()) {
+        Some(dropped) if pool.roles.is_broker() => Err(dropped.refusal().into()),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The properties from the variables of a pod template; none if these are invalid.
+pub fn variable_lines(template: &Value, cluster: &Cluster) -> Vec<PropertyLine> {
+    let Ok(kafka) = KafkaContainer::find(template) else { return Vec::new() };
+    let environment = cluster::entry_point_environment(kafka.list("env"));
+    let mut lines = cluster::properties_from_variables(&environment, kafka.profile(), cluster).unwrap_or_default();
+
+    // The values from other objects are empty here.
+    let literals = cluster::literal_environment(kafka.list("env"));
+    for line in &mut lines {
+        if matches!(&line.origin, PropertyOrigin::Environment(variable) if !literals.contains_key(variable)) {
+            UNKNOWN_VALUE.clone_into(&mut line.value);
+        }
+    }
+    lines
 }

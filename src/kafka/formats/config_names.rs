@@ -33,6 +33,8 @@ pub enum ConfigLineEffect {
     },
     /// Kafka ignores the key. It is not similar to any key that Kafka defines, so a plug-in may read it.
     Unknown,
+    /// The same for a key that begins with `log.`, such as `log.retention.days`. It is hardly one of a plug-in.
+    UnknownLogKey,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -179,7 +181,7 @@ fn effect_of_other_key(key: &str) -> ConfigLineEffect {
             return ConfigLineEffect::Misplaced { owners: cells.next().unwrap_or_default(), instead: cells.next() };
         }
     }
-    ConfigLineEffect::Unknown
+    if key.starts_with("log.") { ConfigLineEffect::UnknownLogKey } else { ConfigLineEffect::Unknown }
 }
 
 /// Each line of `server.properties` is looked up, so most lines of the table are not split.

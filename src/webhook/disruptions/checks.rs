@@ -30,9 +30,9 @@ use crate::webhook::disruptions::decision::{
 use crate::webhook::disruptions::event_times::EventTimes;
 use crate::webhook::disruptions::request::{Disruption, DisruptionKind};
 use crate::webhook::disruptions::verdict::{AgentVerdict, outage_warnings};
-use crate::webhook::memory_estimate;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::webhook::removal_checks::not_queried;
+use crate::webhook::whole_stateful_set;
 use crate::workloads::{Pod, StatefulSet};
 
 #[derive(Debug)]
@@ -94,9 +94,6 @@ const MAX_CONNECTIONS: usize = 8;
 
 /// In a larger cluster, the admitted stop of a pod counts even after that pod was replaced.
 const MAX_LISTED_UIDS: usize = 256;
-
-/// The memory of the one object that is parsed at a time (`MAX_OBJECT_BYTES`), for a StatefulSet and a copy of its pod.
-const MAX_STATEFUL_SET_MEMORY: usize = 6 * 1024 * 1024;
 
 /// The label of manifests/chart/objects/signer.yaml.
 const SIGNER_PODS: &str = "kraftlet.dev/component=signer";
@@ -252,11 +249,8 @@ impl DisruptionChecks {
 
     /// The caller must drop the result before it waits again.
     async fn read_whole_stateful_set(&self, namespace: &str, name: &str) -> Result<Value, CheckFailure> {
-        let text = self.api.get_text(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await?;
-        if memory_estimate::estimate_json(text.as_bytes()) > MAX_STATEFUL_SET_MEMORY {
-            return Err(CheckFailure::Unreadable(format!("StatefulSet {name} is too large to be checked")));
-        }
-        Ok(serde_json::from_str(&text).map_err(ApiError::InvalidJson)?)
+        let found = whole_stateful_set::read(&self.api, namespace, name).await?;
+        found.ok_or_else(|| CheckFailure::Unreadable(format!("StatefulSet {name} is too large to be checked")))
     }
 
     async fn is_signer_ready(&self) -> ApiResult<bool> {

@@ -1,0 +1,132 @@
+//! Changes of properties with which no pod starts, that delete records, or that have no effect.
+//!
+//! Some properties restart no pod, so no rollout would stop at such a change.
+
+use std::collections::BTreeSet;
+
+use crate::base::{Finding, Reason};
+use crate::cluster::change::notices;
+use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
+use crate::cluster::live_properties::{LiveValue, live_keys};
+use crate::cluster::model::Cluster;
+use crate::cluster::node_properties::pool_refusals;
+use crate::cluster::pool::Pool;
+use crate::cluster::property_line::PropertyLine;
+use crate::cluster::retention::{RETENTION_DEFAULTS, is_retention, keeps_less};
+use crate::cluster::server_properties::{ServerProperties, properties_from_settings};
+use crate::kafka::MIN_INSYNC_REPLICAS;
+
+/// A key of which Kafka would keep less.
+pub(crate) struct ShorterRetention<'a> {
+    key: &'static str,
+    default: &'static str,
+    old: Option<&'a PropertyLine>,
+    pub new: Option<&'a PropertyLine>,
+}
+
+pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
+    let mut findings = new_refusals(update);
+    for (old_pool, pool) in update.kept_pools() {
+        let variables = update.variables_of(pool);
+        let before = pool_properties(update.before, old_pool, variables);
+        let now = pool_properties(update.now, pool, variables);
+
+        if old_pool.roles.is_broker() && pool.roles.is_broker() {
+            findings
+                .extend(shorter_retentions(&before, &now).map(|one| one.finding(now.uses_new_line(one.key, &before))));
+            findings.extend(removed_lines(update.now, &before, &now));
+        }
+
+        // The warnings about the settings alone have the other hidden lines.
+        let known = pool_properties(update.now, pool, &[]).hidden_lines();
+        let hidden = now.hidden_lines().into_iter().filter(|message| !known.contains(message));
+        findings.extend(hidden.map(|message| without_effect(&format!("{message} in pool {}", pool.stateful_set))));
+    }
+    findings.extend(notices::properties(update));
+
+    let mut known = BTreeSet::new();
+    findings.retain(|finding| known.insert(finding.message.clone()));
+    findings
+}
+
+/// The lines of the user that can be seen outside a pod.
+pub(crate) fn pool_properties(cluster: &Cluster, pool: &Pool, variables: &[PropertyLine]) -> ServerProperties {
+    let mut lines = properties_from_settings(&cluster.properties, pool.roles);
+    lines.extend_from_slice(variables);
+    ServerProperties::of_user(lines)
+}
+
+pub(crate) fn shorter_retentions<'a>(
+    before: &'a ServerProperties,
+    now: &'a ServerProperties,
+) -> impl Iterator<Item = ShorterRetention<'a>> {
+    RETENTION_DEFAULTS.into_iter().filter_map(|(key, default)| {
+        let old = before.line_in_use(key);
+        let new = now.line_in_use(key);
+        let is_shorter =
+            keeps_less(key, LiveValue::of(new).text().unwrap_or(default), LiveValue::of(old).text().unwrap_or(default));
+        is_shorter.then_some(ShorterRetention { key, default, old, new })
+    })
+}
+
+impl ShorterRetention<'_> {
+    /// The refusal if no changed line names the new value.
+    pub(crate) fn refusal(&self) -> Finding {
+        let old = self.render(self.old);
+        let new = self.render(self.new);
+        let message = format!(
+            "properties: the brokers would lose `{old}`, and delete records by `{new}` from their next restart on. To \
+             keep the records, write `{old}` in the settings. To delete them, first change that line to the new value"
+        );
+        Finding::refusal(Reason::RetentionDropped, message)
+    }
+
+    fn finding(&self, is_named: bool) -> Finding {
+        if !is_named {
+            return self.refusal();
+        }
+        let old = self.render(self.old);
+        let new = self.render(self.new);
+        needs_care(&format!(
+            "properties: `{new}` deletes records that `{old}` keeps, in all topics without a value of their own"
+        ))
+    }
+
+    fn render(&self, line: Option<&PropertyLine>) -> String {
+        match line {
+            Some(line) => format!("{}: {:.40}", line.key, line.value),
+            None => format!("{}: {}", self.key, self.default),
+        }
+    }
+}
+
+/// What `init` refuses only with the new settings. So those that run stay admitted, and so does each step of a correction.
+fn new_refusals(update: SettingsUpdate<'_>) -> Vec<Finding> {
+    let new = refusals(update, update.now);
+    if new.is_empty() {
+        return Vec::new();
+    }
+    let refuse =
+        |message| Finding::refusal(Reason::PropertiesInvalid, format!("init would refuse the next pod: {message}"));
+    new.difference(&refusals(update, update.before)).map(refuse).collect()
+}
+
+/// Pools with the same roles and no variables have the same properties.
+fn refusals(update: SettingsUpdate<'_>, cluster: &Cluster) -> BTreeSet<String> {
+    let mut roles = BTreeSet::new();
+    let pools = cluster.pools.iter().filter(|pool| !update.variables_of(pool).is_empty() || roles.insert(pool.roles));
+    pools.flat_map(|pool| pool_refusals(cluster, pool, update.namespace, update.variables_of(pool).to_vec())).collect()
+}
+
+/// The agents write no default for these keys, and the chart restarts no pod.
+fn removed_lines(cluster: &Cluster, before: &ServerProperties, now: &ServerProperties) -> Vec<Finding> {
+    let keys = live_keys(cluster.kafka_version).iter().filter(|key| !is_retention(key) && **key != MIN_INSYNC_REPLICAS);
+    let removed = keys.filter(|key| now.line_in_use(key).is_none()).filter_map(|key| before.line_in_use(key));
+    let warning = |line: &PropertyLine| {
+        without_effect(&format!(
+            "properties: pods that were started with {} keep their value until they restart; to change it now, write the new one",
+            line.key
+        ))
+    };
+    removed.map(warning).collect()
+}

@@ -1,0 +1,121 @@
+//! What the webhook says about changed properties. Each way out that a refusal names is taken.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use serde_json::{Value, json};
+
+use crate::settings_changes::{assert_refused, commit, config_map, update, update_beside};
+use crate::support::disruption_reviews::example;
+use crate::support::fake_api_server::FakeApiObjects;
+
+const MONTH: &str = "log.retention.hours: 720";
+
+fn all(lines: &str) -> String {
+    format!("properties: {{all: {{{lines}}}}}")
+}
+
+async fn warnings(old: &str, new: &str) -> String {
+    commit(&all(old), &all(new)).await.unwrap().concat()
+}
+
+async fn assert_acceptable(old: &str, new: &str, reason: &str) {
+    assert_refused(old, new, &format!("kraftlet.dev/accept: {reason}")).await;
+    let mut accepted = config_map(new);
+    accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": reason});
+    update(&config_map(old), &accepted, Some(true)).await.unwrap();
+}
+
+fn set_with_variable() -> Value {
+    let mut set = example("StatefulSet");
+    set["spec"]["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "KAFKA_LOG_RETENTION_HOURS", "value": "720"}]);
+    set
+}
+
+#[tokio::test]
+async fn only_an_added_invalid_value_is_refused() {
+    let size = "message.max.bytes: 10MB";
+    let both = format!("{size}, log.retention.bytes: 100Gi");
+    assert_refused("", &all(size), "message.max.bytes (settings properties.all): the value is \"10MB\"").await;
+    assert_acceptable(&all(size), &all(&both), "PropertiesInvalid").await;
+
+    assert!(warnings(size, &format!("{size}, num.partitions: 2")).await.contains("init will refuse"));
+    assert!(warnings(&both, size).await.contains("init will refuse"));
+    assert_eq!(warnings(size, "message.max.bytes: 10000000").await, "");
+}
+
+#[tokio::test]
+async fn retention_is_not_dropped_without_a_new_one() {
+    for new in [
+        String::new(),
+        all("log.retention.huors: 720"),
+        all("log.retention.days: 60"),
+        all("retention.ms: -1"),
+        format!("properties: {{broker: {{{MONTH}}}}}"),
+    ] {
+        assert_refused(&all(MONTH), &new, &format!("write `{MONTH}`")).await;
+        assert_acceptable(&all(MONTH), &new, "RetentionDropped").await;
+    }
+
+    let day = "log.retention.hours: 24";
+    assert_refused(&all("log.cleanup.policy: compact"), "", "write `log.cleanup.policy: compact`").await;
+    assert_refused(&all(&format!("{day}, log.retention.ms: -1")), &all(day), "write `log.retention.ms: -1`").await;
+    assert_refused(&format!("properties: {{all: {{{day}}}, combined: {{{MONTH}}}}}"), &all(day), MONTH).await;
+}
+
+#[tokio::test]
+async fn named_retention_gets_a_warning_if_it_keeps_less() {
+    for (old, new, is_shorter) in [
+        (MONTH, "log.retention.ms: 604800000", true),
+        ("log.retention.ms: 604800000", "", false),
+        ("", "log.retention.bytes: 1000000000", true),
+        ("log.retention.bytes: 1000000000", "", false),
+        ("", "log.cleanup.policy: compact", true),
+        (MONTH, "log.retention.minutes: 43200", false),
+        (MONTH, "log.retention.hours: -1", false),
+        ("log.retention.hours: 1", "", false),
+    ] {
+        let found = warnings(old, new).await;
+        assert!(
+            if is_shorter { found.contains("deletes records") } else { found.is_empty() },
+            "{old} to {new}: {found}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn line_without_effect_is_named() {
+    let day = "log.retention.ms: 86400000";
+    for (old, new, want) in [
+        (day, format!("{day}, {MONTH}").as_str(), "log.retention.hours is hidden by log.retention.ms"),
+        ("", "log.retention.days: 60", "log.retention.days (settings properties.all): Kafka 4.4"),
+        ("message.max.bytes: 5000000", "", "keep their value until they restart"),
+    ] {
+        let found = warnings(old, new).await;
+        assert!(found.contains(want), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn line_behind_a_variable_is_named_and_may_go() {
+    let objects = FakeApiObjects::default();
+    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", set_with_variable());
+    let [month, longer, none] = [MONTH, "log.retention.hours: 2000", ""].map(|line| config_map(&all(line)));
+
+    let found = update_beside(&objects, "configmaps", &month, &longer).await.unwrap().concat();
+    assert!(
+        found.contains("is hidden by log.retention.hours (env KAFKA_LOG_RETENTION_HOURS) in pool events"),
+        "{found}"
+    );
+    assert_eq!(update_beside(&objects, "configmaps", &month, &none).await, Ok(Vec::new()));
+}
+
+#[tokio::test]
+async fn variable_of_a_retention_goes_only_beside_a_line() {
+    for (line, is_admitted) in [("", false), (MONTH, true)] {
+        let objects = FakeApiObjects::default();
+        objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&all(line)));
+        let result = update_beside(&objects, "statefulsets", &set_with_variable(), &example("StatefulSet")).await;
+        assert_eq!(result.is_ok(), is_admitted, "{result:?}");
+        assert!(result.err().is_none_or(|refusal| refusal.contains(MONTH)));
+    }
+}
