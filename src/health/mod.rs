@@ -18,7 +18,7 @@ pub use client_sidecar_status::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientE
 pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, is_read_only};
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};
-pub use node_health::{LASTING_START_REFUSALS, NodeHealth, START_REFUSALS};
+pub use node_health::{LASTING_START_REFUSALS, NodeHealth, START_REFUSALS, is_refusal_of_newer_key};
 pub use order::{OrderResult, OrderState, OrderStatus};
 pub use peer_status::{
     AwaitedTrust, FormationReport, PeerCertificate, PeerStatus, parse_certificates, parse_formation, parse_peer_status,

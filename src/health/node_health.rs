@@ -1,9 +1,10 @@
 //! The overall health of a node, as `kraftlet status` and the pages show it.
 
+use std::cmp::Ordering;
 use std::time::SystemTime;
 
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{Reason, named_enum};
+use crate::base::{Reason, compare_with_own_release, named_enum};
 use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
@@ -40,6 +41,12 @@ pub const START_REFUSALS: [Reason; 7] = [
 /// Those that a new template of the pod does not end. It can only mount other files.
 pub const LASTING_START_REFUSALS: [Reason; 3] =
     [Reason::SettingsRefused, Reason::RevocationsNotStored, Reason::RecoveryRecordMissing];
+
+/// Whether the agent refuses the settings for a key that may be newer than its release. The agent of the next pod decides
+/// about that key, and the webhook has its parser. Released agents report this cause only in their message.
+pub fn is_refusal_of_newer_key(agent_version: &str, message: &str) -> bool {
+    compare_with_own_release(agent_version) == Some(Ordering::Less) && message.contains("unknown key")
+}
 
 impl NodeHealth {
     pub fn is_healthy(self) -> bool {

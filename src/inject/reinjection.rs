@@ -5,11 +5,13 @@
 //! injected anew, and the additions of users are carried over. Only a later release knows its own parts, so its
 //! injection is always kept.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use crate::base::Reason;
+use crate::base::compare_with_own_release;
 use crate::base::reporting::quoted;
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::{agent_containers, mesh, pod_user, removal, user_additions};
@@ -70,8 +72,7 @@ pub(crate) fn plan(pod: &Value, reinjection: Reinjection, inject: impl Fn(&Value
 }
 
 fn is_later_release(version: &str) -> bool {
-    let numbers = |text: &str| text.split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect::<Vec<u64>>();
-    numbers(version) > numbers(VERSION)
+    compare_with_own_release(version) == Some(Ordering::Greater)
 }
 
 fn agent<'a>(pod: &'a Value, name: &str) -> Option<&'a Value> {

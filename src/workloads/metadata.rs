@@ -52,6 +52,9 @@ pub struct KnownAnnotations {
     pub cluster: Option<String>,
     #[serde(rename = "kraftlet.dev/inject", deserialize_with = "bounded::name")]
     pub inject: String,
+    /// The version of kraftlet that has added the agent.
+    #[serde(rename = "kraftlet.dev/injected", deserialize_with = "bounded::name")]
+    pub injected: String,
     #[serde(rename = "kraftlet.dev/mode", deserialize_with = "bounded::name")]
     pub mode: String,
     #[serde(rename = "kraftlet.dev/container", deserialize_with = "bounded::optional_name")]

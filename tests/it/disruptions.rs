@@ -294,6 +294,23 @@ async fn pod_stays_if_its_agent_knows_that_init_refuses() {
 }
 
 #[tokio::test]
+async fn old_agent_that_lacks_a_key_may_be_replaced() {
+    for (version, cause, is_refused) in [
+        ("0.4.0", "unknown key `manage`", false),
+        ("0.4.0", "they are for node 7", true),
+        (env!("CARGO_PKG_VERSION"), "unknown key `manage`", true),
+        ("", "unknown key `manage`", true),
+    ] {
+        let notes = json!([{"reason": "SettingsRefused", "message": cause}]);
+        let (port, _agent) = start_agent_with(move || stop_report(&json!([]), &notes, 0)).await;
+        let objects = cluster(port);
+        objects.edit(SIBLING, |pod| pod["metadata"]["annotations"]["kraftlet.dev/injected"] = json!(version));
+        let message = refusal(&objects, eviction("events-1")).await;
+        assert!(if is_refused { message.contains(cause) } else { message.is_empty() }, "{version}: {message}");
+    }
+}
+
+#[tokio::test]
 async fn stop_with_too_few_replicas_has_a_warning() {
     let notes = json!([
         {"reason": "NodeIsLeader", "message": "stop it last"},

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, error_chain};
 use crate::health;
 use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};
@@ -105,12 +105,19 @@ pub(crate) fn check_missing(missing: Result<Vec<String>, ApiError>) -> Result<()
 
 /// The message of the agent's condition that a new pod would not start with the mounted settings or certificates.
 pub(crate) fn settings_refusal(snapshot: &Snapshot) -> Option<&BoundedText> {
-    snapshot.start_refusals().next().map(|condition| &condition.message)
+    refusals_of_next_pod(snapshot).next().map(|condition| &condition.message)
 }
 
 /// Whether the settings or a record are the cause, and not only a mounted certificate.
 pub(crate) fn has_refused_settings(snapshot: &Snapshot) -> bool {
-    snapshot.conditions.iter().any(|condition| LASTING_START_REFUSALS.iter().any(|reason| condition.reason == *reason))
+    refusals_of_next_pod(snapshot)
+        .any(|condition| LASTING_START_REFUSALS.iter().any(|reason| condition.reason == *reason))
+}
+
+/// The dry run of the next pod and the review of the eviction fail if the webhook does not know a key either.
+fn refusals_of_next_pod(snapshot: &Snapshot) -> impl Iterator<Item = &HealthCondition> {
+    let version = snapshot.agent.version.as_str();
+    snapshot.start_refusals().filter(|condition| !health::is_refusal_of_newer_key(version, condition.message.as_str()))
 }
 
 /// Checks that a new pod has replaced the one with this uid, that it is ready, and that it reports a healthy quorum.
@@ -156,7 +163,7 @@ fn not_replaced(pod: &str) -> String {
 /// Refused settings are not compared, but they differ from those that Kafka was started with.
 fn is_restart_pending(snapshot: &Snapshot) -> bool {
     snapshot.is_restart_pending()
-        || settings_refusal(snapshot).is_some()
+        || snapshot.start_refusals().next().is_some()
         || snapshot.channels.iter().any(|channel| channel.restart_needed_by.is_some())
 }
 
@@ -174,7 +181,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::base::reporting::{HealthCondition, ReasonText};
+    use crate::base::Reason;
+    use crate::base::reporting::ReasonText;
     use crate::cluster::ProcessRoles;
     use crate::health::testing::{at, full_snapshot};
     use crate::quorum::BrokerStatus;
@@ -197,6 +205,21 @@ mod tests {
 
     fn next(remaining: &BTreeSet<String>, found: &[ObservedPod], is_parallel: bool) -> Result<String, String> {
         Ok(Vec::from_iter(next_pods(remaining, found, is_parallel)?.iter().map(ClusterPod::name)).join(" "))
+    }
+
+    #[test]
+    fn key_of_a_newer_release_needs_and_permits_a_restart() {
+        for (version, is_refused) in [("0.4.0", false), (env!("CARGO_PKG_VERSION"), true)] {
+            let mut snapshot = full_snapshot();
+            snapshot.set_changed_keys(None);
+            snapshot.channels.clear();
+            snapshot.agent.version = BoundedText::new(version);
+            snapshot.conditions =
+                vec![HealthCondition::new(Reason::SettingsRefused, "unknown key `manage`", at(0), at(0))];
+
+            assert_eq!(settings_refusal(&snapshot).is_some(), is_refused);
+            assert!(is_restart_pending(&snapshot));
+        }
     }
 
     #[test]

@@ -81,7 +81,8 @@ impl DisruptionTarget<'_> {
         match verdict {
             AgentVerdict::Safe { .. } => {
                 let has_new_template = self.stateful_set.as_ref().is_some_and(|set| set.has_new_template(&self.pod));
-                verdict.start_refusal(has_new_template).map_or(Ok(()), |cause| Err(self.not_replaceable(cause)))
+                let cause = verdict.start_refusal(has_new_template, &self.pod.metadata.annotations.injected);
+                cause.map_or(Ok(()), |cause| Err(self.not_replaceable(cause)))
             }
             AgentVerdict::MachineLost => Ok(()),
             AgentVerdict::Needed(cause) => refuse(Reason::DisruptionUnsafe, cause),

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use crate::base::Reason;
-use crate::health::{LASTING_START_REFUSALS, START_REFUSALS, StopReport};
+use crate::health::{LASTING_START_REFUSALS, START_REFUSALS, StopReport, is_refusal_of_newer_key};
 use crate::kafka::NodeId;
 use crate::quorum::{MAX_OBSERVATION_AGE, StopFinding};
 
@@ -61,9 +61,10 @@ impl AgentVerdict {
     }
 
     /// Why `init` would not start the next pod. A new template may mount other certificates.
-    pub(crate) fn start_refusal(&self, has_new_template: bool) -> Option<&str> {
+    pub(crate) fn start_refusal(&self, has_new_template: bool, agent_version: &str) -> Option<&str> {
         let reasons: &[Reason] = if has_new_template { &LASTING_START_REFUSALS } else { &START_REFUSALS };
-        self.notes().iter().find(|note| has_reason(note, reasons)).map(|note| note.message.as_str())
+        let mut refusals = self.notes().iter().filter(|note| has_reason(note, reasons));
+        refusals.find(|note| !is_refusal_of_newer_key(agent_version, &note.message)).map(|note| note.message.as_str())
     }
 }
 
