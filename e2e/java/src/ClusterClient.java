@@ -70,6 +70,9 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * ClusterClient CLIENT_PROPERTIES fill TOPIC NODE PARTITIONS RECORDS BYTES
  *                                                          creates partitions with their only replica on this node, and
  *                                                          writes RECORDS batches of one record with BYTES to each
+ * ClusterClient CLIENT_PROPERTIES backdate TOPIC [RETENTION_MS]
+ *                                                          creates a topic with one record that is dated ten days back
+ * ClusterClient CLIENT_PROPERTIES count TOPIC             prints the number of records that its first partition still has
  * ClusterClient CLIENT_PROPERTIES delete TOPIC            deletes a topic
  * ClusterClient CLIENT_PROPERTIES in-sync TOPIC REPLICAS SECONDS
  *                                                          waits until every partition has this number of replicas in
@@ -119,6 +122,10 @@ public final class ClusterClient {
         } else if (command.equals("fill") && args.length == 7) {
             return fill(load(args[0]), args[2], Integer.parseInt(args[3]), Integer.parseInt(args[4]), Integer.parseInt(args[5]),
                 Integer.parseInt(args[6]));
+        } else if (command.equals("backdate") && (args.length == 3 || args.length == 4)) {
+            return backdate(load(args[0]), args[2], args.length == 4 ? Map.of("retention.ms", args[3]) : Map.of());
+        } else if (command.equals("count") && args.length == 3) {
+            return printCount(load(args[0]), args[2]);
         } else if (command.equals("delete") && args.length == 3) {
             return delete(load(args[0]), args[2]);
         } else if (command.equals("in-sync") && args.length == 5) {
@@ -135,8 +142,31 @@ public final class ClusterClient {
         } else if (command.equals("leaf") && args.length > 2) {
             return printLeaves(load(args[0]), Arrays.asList(args).subList(2, args.length));
         }
-        printError("usage: ClusterClient CLIENT_PROPERTIES wait|round-trip|consume|fill|delete|in-sync|quorum|caught-up|alter|dynamic|leaf ...");
+        printError("usage: ClusterClient CLIENT_PROPERTIES wait|round-trip|consume|fill|backdate|count|delete|in-sync|quorum|caught-up|alter|dynamic|leaf ...");
         return 64;
+    }
+
+    private static int backdate(Properties properties, String topic, Map<String, String> configs) throws Exception {
+        try (Admin admin = Admin.create(properties)) {
+            create(admin, new NewTopic(topic, 1, (short) 1).configs(configs));
+        }
+
+        long timestamp = System.currentTimeMillis() - Duration.ofDays(10).toMillis();
+        StringSerializer serializer = new StringSerializer();
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(properties, serializer, serializer)) {
+            producer.send(new ProducerRecord<>(topic, 0, timestamp, "key", "value")).get();
+        }
+        return 0;
+    }
+
+    private static int printCount(Properties properties, String topic) {
+        StringDeserializer deserializer = new StringDeserializer();
+        try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(properties, deserializer, deserializer)) {
+            TopicPartition partition = new TopicPartition(topic, 0);
+            long first = consumer.beginningOffsets(List.of(partition)).get(partition);
+            printResult(String.valueOf(consumer.endOffsets(List.of(partition)).get(partition) - first));
+        }
+        return 0;
     }
 
     /** Runs each request from standard input on its own thread, until the end of the input. */

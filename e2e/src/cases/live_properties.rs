@@ -84,62 +84,97 @@ fn min_isr_waits_for_all_brokers(live: &mut LiveCluster<'_>) -> Result<()> {
 
 fn dedicated(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let mut live = LiveCluster::start(context, release, SmallLayout::Dedicated(1), 1)?;
-    live.commit(
-        "broker: {num.io.threads: 16, log.cleaner.min.cleanable.ratio: '0.40'}, controller: {num.io.threads: 5}",
-    )?;
-    live.expect_on_brokers("num.io.threads", "16")?;
-    live.expect_on_brokers(RETENTION, "604800000")?;
-    let controller = live.cluster.node("demo-0")?;
-    if release.starts_with('3') {
-        live.expect_pending_restart(controller, r#"["num.io.threads"]"#)?;
-        live.expect_status("restart --only-pending")?;
-    } else {
-        live.expect(controller, "num.io.threads", "5")?;
-        live.expect_status("in force")?;
-    }
+    only_defaults_of_topics_are_live(&live)?;
 
     // Only the container restarts, so its file still has the first settings.
     live.cluster.node_mut("broker-0")?.kafka.stop()?;
     live.cluster.start_kafka("broker-0")?;
-    live.expect_on_brokers("num.io.threads", "16")?;
-    live.expect_on_brokers(RETENTION, "604800000")?;
+    live.expect_on_brokers(RETENTION, "720000000")?;
 
     refused_value_holds_back_no_other(&live)?;
-    commit_during_stop(&mut live)
+    unused_lines_are_named(&live)?;
+    removal_waits_for_the_new_pod(&mut live)?;
+    only_a_person_shortens_a_value_by_hand(&live)
+}
+
+/// With this buffer, every log cleaner would die.
+fn only_defaults_of_topics_are_live(live: &LiveCluster<'_>) -> Result<()> {
+    live.commit(
+        "broker: {log.retention.hours: 200, log.cleaner.min.cleanable.ratio: '0.40', \
+         log.cleaner.dedupe.buffer.size: 1073741824}, controller: {num.io.threads: 5}",
+    )?;
+    live.expect_status("2 lines that Kafka changes while it runs, in force")?;
+    live.expect_on_brokers("log.cleaner.min.cleanable.ratio", "0.4")?;
+
+    for (pod, key, default) in
+        [("broker-0", "log.cleaner.dedupe.buffer.size", "134217728"), ("demo-0", "num.io.threads", "8")]
+    {
+        let node = live.cluster.node(pod)?;
+        live.expect_pending_restart(node, &format!("[{key:?}]"))?;
+        live.expect(node, key, default)?;
+    }
+    Ok(())
 }
 
 /// The committed size is below the local one, which a person has set.
 fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
     let broker = live.cluster.first_broker()?;
     set_dynamic(broker, 9091, "log.local.retention.bytes", "2000000")?;
-    live.commit("broker: {num.io.threads: 4, log.retention.bytes: 1000000, log.retention.minutes: 90}")?;
+    live.commit("broker: {log.retention.bytes: 1000000, log.retention.minutes: 90}")?;
     live.expect(broker, RETENTION, "5400000")?;
-    live.expect(broker, "num.io.threads", "4")?;
     let message = expect_condition(live.context, broker, "PropertyNotApplied")?;
     live.context.verify(
-        "the condition has the key and the remedy",
-        message.starts_with("log.retention.bytes") && message.contains("Correct the value"),
+        "the condition has the key, Kafka's reason and the remedy",
+        message.starts_with("log.retention.bytes")
+            && message.contains("must not be more")
+            && message.contains("Correct the value"),
     )?;
 
-    live.commit("broker: {num.io.threads: 40, log.retention.bytes: 1000000, log.local.retention.bytes: 500000}")?;
-    live.expect(broker, "log.retention.bytes", "1000000")?;
-    live.expect(broker, "num.io.threads", "16")?;
-    live.expect_pending_restart(broker, "num.io.threads")
+    live.commit("broker: {log.retention.bytes: 4000000, log.local.retention.bytes: 3000000}")?;
+    live.expect(broker, "log.retention.bytes", "4000000")?;
+    live.expect(broker, "log.local.retention.bytes", "3000000")
 }
 
-fn commit_during_stop(live: &mut LiveCluster<'_>) -> Result<()> {
-    live.cluster.stop_pod("broker-0")?;
-    live.cluster.stop_pod("demo-0")?;
-    live.commit("broker: {num.io.threads: 40, log.retention.ms: 7000000}")?;
-    live.cluster.start_pod("demo-0")?;
-    live.cluster.start_pod("broker-0")?;
+fn unused_lines_are_named(live: &LiveCluster<'_>) -> Result<()> {
+    live.commit("all: {log.retention.hours: 720, log.retention.ms: 86400000}")?;
+    live.expect_status("log.retention.hours is hidden by log.retention.ms")?;
 
-    live.expect_on_brokers(RETENTION, "7000000")?;
-    live.expect_on_brokers("num.io.threads", "40")?;
-    live.context.eventually("the broker has no dynamic config left", || {
-        let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
-        wait::holds(!configs.contains("DYNAMIC_BROKER_CONFIG"), || configs)
-    })
+    live.commit("all: {log.retention.hours: 720}, combined: {message.max.bytes: 2000000}")?;
+    live.expect_status("properties.combined: message.max.bytes reaches no broker")
+}
+
+fn removal_waits_for_the_new_pod(live: &mut LiveCluster<'_>) -> Result<()> {
+    live.commit("")?;
+    let broker = live.cluster.first_broker()?;
+    expect_condition(live.context, broker, "PropertyNotApplied")?;
+    live.expect_status("restart --only-pending")?;
+    live.expect(broker, RETENTION, "2592000000")?;
+
+    live.cluster.stop_pod("broker-0")?;
+    live.commit("broker: {message.max.bytes: 3000000}")?;
+    live.cluster.start_pod("broker-0")?;
+    live.expect_status("in force")?;
+
+    let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
+    live.context.verify_observed(
+        "the broker has no dynamic config left",
+        !configs.contains("DYNAMIC_BROKER_CONFIG"),
+        &configs,
+    )
+}
+
+fn only_a_person_shortens_a_value_by_hand(live: &LiveCluster<'_>) -> Result<()> {
+    let broker = live.cluster.first_broker()?;
+    set_dynamic(broker, 9091, RETENTION, "-1")?;
+    live.expect(broker, RETENTION, "-1")?;
+
+    live.commit("broker: {message.max.bytes: 3000000, log.retention.hours: 720}")?;
+    expect_condition(live.context, broker, "PropertyNotApplied")?;
+    live.expect(broker, RETENTION, "-1")?;
+
+    run_printed_command(live.context, &live.cluster, &expect_condition(live.context, broker, "PropertyOverridden")?)?;
+    live.expect(broker, RETENTION, "2592000000")?;
+    live.expect_status("in force")
 }
 
 impl<'a> LiveCluster<'a> {
@@ -156,10 +191,7 @@ impl<'a> LiveCluster<'a> {
 
     fn commit(&self, properties: &str) -> Result<()> {
         self.context.note(format_args!("commit {properties}"));
-        self.cluster.edit_settings(|text| {
-            let others = text.split("\nproperties: ").next().unwrap_or_default();
-            format!("{others}\nproperties: {{{properties}}}\n")
-        })
+        self.cluster.set_properties(properties)
     }
 
     fn expect_on_brokers(&self, key: &str, want: &str) -> Result<()> {
@@ -192,7 +224,7 @@ impl<'a> LiveCluster<'a> {
     }
 }
 
-fn read_config(node: &TestNode, key: &str) -> Result<NodeConfig> {
+pub(crate) fn read_config(node: &TestNode, key: &str) -> Result<NodeConfig> {
     let id = node_id(node)?;
     let address = node.listener_at(9091).or_else(|_| node.listener_at(9093))?;
     let client = KraftletClient::read(&node.store_folder())?;

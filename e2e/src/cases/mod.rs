@@ -35,6 +35,7 @@ pub(crate) mod replication;
 pub(crate) mod full_listener;
 pub(crate) mod forgotten_throttle;
 pub(crate) mod live_properties;
+pub(crate) mod retention;
 pub(crate) mod companions;
 pub(crate) mod reload;
 pub(crate) mod renewal_faults;
@@ -115,6 +116,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         rights::cases(),
         companions::cases(),
         live_properties::cases(),
+        retention::cases(),
         forgotten_throttle::cases(),
         property_oracle::cases(),
         certificates::cases(),

@@ -123,6 +123,14 @@ impl TestCluster {
         Ok(replace_file(&self.settings_file(), after)?)
     }
 
+    /// Replaces the groups of `properties`, which must be the last key of the settings.
+    pub fn set_properties(&self, groups: &str) -> Result<()> {
+        self.edit_settings(|text| {
+            let others = text.split("\nproperties: ").next().unwrap_or_default();
+            format!("{others}\nproperties: {{{groups}}}\n")
+        })
+    }
+
     /// Sets `formed: true`, as the owner of a cluster does after its first start. From then on init formats an
     /// empty disk of a voter only after a check of the quorum.
     pub fn set_formed(&self) -> Result<()> {
@@ -228,10 +236,15 @@ impl TestCluster {
     }
 
     pub fn start_kafka(&mut self, pod: &str) -> Result<()> {
+        self.start_kafka_with(pod, &[])
+    }
+
+    /// The `arguments` follow the file of properties.
+    pub fn start_kafka_with(&mut self, pod: &str, arguments: &[&str]) -> Result<()> {
         let node = self.node(pod)?;
         let engine_class_path = node.engine_class_path();
         let mut command = self.release.server(engine_class_path.as_deref(), &node.properties_file(), &node.folder);
-        self.node_mut(pod)?.kafka.start(&mut command)
+        self.node_mut(pod)?.kafka.start(command.args(arguments))
     }
 
     pub fn start_all(&mut self) -> Result<()> {

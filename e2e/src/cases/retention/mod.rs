@@ -1,0 +1,114 @@
+//! Ordinary changes after which a record that is dated ten days back must still be there. The binary of 0.5.0 is the
+//! negative control. No webhook runs, so the agent alone must keep the record.
+
+mod trial;
+
+use anyhow::Result;
+
+use crate::cases::retention::trial::Step::{
+    AgentRestarts, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, NewPod, Produce, Revert, Snapshot,
+};
+use crate::cases::retention::trial::{PodKind, Step, Trial};
+use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::machine::apt;
+use crate::testbed::earlier_release::EarlierRelease;
+
+/// Each begins in the state that the one before it leaves.
+struct Sequence {
+    name: &'static str,
+    is_lost_by_control: bool,
+    steps: &'static [Step],
+}
+
+const MONTH: &str = "log.retention.hours: 720";
+const FOR_EVER: &str = "log.retention.ms: -1";
+const USUAL_POD: Step = NewPod(MONTH, PodKind::Usual);
+
+const OVERRIDE: Sequence = lost("an override", &[NewPod("", PodKind::WithOverride), Produce, Commit("")]);
+
+const LIVE: &[Sequence] = &[
+    OVERRIDE,
+    lost(
+        "a reverted line",
+        &[NewPod("", PodKind::Usual), Commit(MONTH), Produce, Commit(""), AgentRestarts, Commit("")],
+    ),
+    lost("a lost file", &[File("log.retention.ms=-1"), Commit(""), Produce, File(""), Commit("")]),
+    lost(
+        "an uncovered unit",
+        &[Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
+    ),
+    lost("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
+    kept(
+        "a reverted cut in a snapshot",
+        &[
+            USUAL_POD,
+            Produce,
+            Commit("log.retention.hours: 1"),
+            ExpectDeleted,
+            Snapshot,
+            Revert,
+            Produce,
+            KafkaRestartsAlone,
+        ],
+    ),
+    lost("a key that Kafka lacks", &[Commit(MONTH), Produce, Commit("log.retention.days: 60")]),
+    lost(
+        "a removed policy",
+        &[Commit("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
+    ),
+    lost("an overridden line", &[ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
+    lost(
+        "a value by hand in git",
+        &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, NewPod("", PodKind::Usual)],
+    ),
+];
+
+/// For a release with KAFKA-17584.
+const NOT_LIVE: &[Sequence] = &[
+    lost("a new message size", &[USUAL_POD, Produce, Commit(MONTH)]),
+    lost(
+        "a longer retention and a restart",
+        &[Commit("log.retention.hours: 1000"), Produce, Snapshot, NewPod("log.retention.hours: 1000", PodKind::Usual)],
+    ),
+    lost("an upgrade", &[NewPod("", PodKind::OfControl), Commit(MONTH), Produce, Snapshot, USUAL_POD]),
+    OVERRIDE,
+];
+
+const fn lost(name: &'static str, steps: &'static [Step]) -> Sequence {
+    Sequence { name, is_lost_by_control: true, steps }
+}
+
+const fn kept(name: &'static str, steps: &'static [Step]) -> Sequence {
+    Sequence { name, is_lost_by_control: false, steps }
+}
+
+pub(crate) fn cases() -> Vec<TestCase> {
+    let mut cases = Vec::new();
+    for (release, sequences) in [("4.4.0", LIVE), ("3.8.0", NOT_LIVE)] {
+        for (name, is_control) in [("records", false), ("control", true)] {
+            let name = format!("kafka/retention/{release}/{name}");
+            let case = TestCase::standalone(CaseTag::Kafka, name, 1, move |context| {
+                run(context, release, sequences, is_control)
+            });
+            cases.push(case.needs_programs(&[apt::GIT]));
+        }
+    }
+    cases
+}
+
+fn run(context: &CaseContext<'_>, release: &str, sequences: &[Sequence], is_control: bool) -> Result<()> {
+    let control = EarlierRelease::build(&context.testbed.cache, "bc5418f", &context.folder.join("build.log"))?.kraftlet;
+    let tested = if is_control { control.clone() } else { context.testbed.programs()?.kraftlet.clone() };
+    let mut trial = Trial::new(context, release, tested, control)?;
+
+    let mut unexpected = Vec::new();
+    for Sequence { name, is_lost_by_control, steps } in sequences {
+        let is_lost = !trial.keeps_record(steps)?;
+        let result = format!("{name}: the record is {}", if is_lost { "lost" } else { "kept" });
+        context.note(&result);
+        if is_lost != (is_control && *is_lost_by_control) {
+            unexpected.push(result);
+        }
+    }
+    context.verify_observed("only the control loses records", unexpected.is_empty(), unexpected.join("\n"))
+}

@@ -1,0 +1,213 @@
+//! Runs steps on one combined node, and judges each by Kafka's next check of the retention.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use kraftlet::cluster::{live_revision, parse_settings};
+use kraftlet::kafka::ConfigResource;
+use serde_json::json;
+
+use crate::cases::live_properties::read_config;
+use crate::cluster::TestCluster;
+use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
+use crate::harness::case::CaseContext;
+use crate::kraftlet_client::KraftletClient;
+use crate::wait;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step {
+    /// Writes the record that must stay, to a new topic.
+    Produce,
+    ExpectDeleted,
+    /// The lines of `properties.all`. Each commit also has a new message size, which shows when the agent has acted.
+    Commit(&'static str),
+    /// Returns to the settings of the pod's start.
+    Revert,
+    /// The content of `all.properties`.
+    File(&'static str),
+    /// A `log.retention.ms` for the cluster.
+    ByHand(&'static str),
+    /// With these lines.
+    NewPod(&'static str, PodKind),
+    AgentRestarts,
+    /// The agent returns only after Kafka has checked the retention.
+    KafkaRestartsAlone,
+    /// Of the metadata log.
+    Snapshot,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PodKind {
+    Usual,
+    WithVariable,
+    WithOverride,
+    OfControl,
+}
+
+pub(super) struct Trial<'a> {
+    context: &'a CaseContext<'a>,
+    cluster: TestCluster,
+    tested: PathBuf,
+    control: PathBuf,
+    settings_at_start: String,
+    /// The one with the record.
+    topic: Option<String>,
+    /// For new names and values.
+    counter: u32,
+}
+
+const POD: &str = "demo-0";
+
+/// By default, Kafka checks after 30 s and then every five minutes, and writes a snapshot after 20 MB or an hour.
+const FAST: &str = "log.initial.task.delay.ms: 3000, log.retention.check.interval.ms: 500, \
+                    metadata.log.max.record.bytes.between.snapshots: 100000";
+
+impl<'a> Trial<'a> {
+    /// The first step must be [`Step::NewPod`].
+    pub(super) fn new(context: &'a CaseContext<'a>, release: &str, tested: PathBuf, control: PathBuf) -> Result<Self> {
+        let cluster = small_cluster(context, release, SmallLayout::Combined(1), LOCAL_CA)?;
+        fs::create_dir(cluster.folder.join("properties"))?;
+        Ok(Self { context, cluster, tested, control, settings_at_start: String::new(), topic: None, counter: 0 })
+    }
+
+    pub(super) fn keeps_record(&mut self, steps: &[Step]) -> Result<bool> {
+        self.topic = None;
+        for step in steps {
+            self.context.note(format_args!("{step:?}"));
+            self.execute(*step)?;
+            if self.topic.is_some() {
+                self.wait_for_retention_check()?;
+            }
+        }
+        self.has_record(self.topic())
+    }
+
+    fn execute(&mut self, step: Step) -> Result<()> {
+        match step {
+            Step::Produce => {
+                self.topic = Some(format!("old-{}", self.next_number()));
+                self.cluster.client()?.call(&["backdate", self.topic()]).map(drop)
+            }
+            Step::ExpectDeleted => {
+                self.context.verify("the cut has deleted the record", !self.has_record(self.topic())?)
+            }
+            Step::Commit(lines) => {
+                let size = self.write_settings(lines)?;
+                self.wait_for_agent(Some(size))
+            }
+            Step::Revert => {
+                self.cluster.edit_settings(|_| self.settings_at_start.clone())?;
+                self.wait_for_agent(None)
+            }
+            Step::File(text) => Ok(fs::write(self.cluster.folder.join("properties/all.properties"), text)?),
+            Step::ByHand(value) => self.alter(ConfigResource::Cluster, "log.retention.ms", value),
+            Step::NewPod(lines, kind) => self.replace_pod(lines, kind),
+            Step::AgentRestarts => {
+                self.cluster.node_mut(POD)?.sidecar.kill()?;
+                self.cluster.start_sidecar(POD)
+            }
+            Step::KafkaRestartsAlone => {
+                self.cluster.stop_pod(POD)?;
+                self.cluster.start_kafka(POD)?;
+                self.cluster.wait_for_all_brokers()?;
+                self.wait_for_retention_check()?;
+                self.cluster.start_sidecar(POD)
+            }
+            Step::Snapshot => self.cause_snapshot(),
+        }
+    }
+
+    fn replace_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
+        if !self.settings_at_start.is_empty() {
+            self.cluster.stop_pod(POD)?;
+        }
+        self.write_settings(lines)?;
+        let settings = self.cluster.settings_file();
+        self.settings_at_start = fs::read_to_string(&settings)?;
+
+        self.cluster.programs.kraftlet.clone_from(if kind == PodKind::OfControl {
+            &self.control
+        } else {
+            &self.tested
+        });
+        let variable = (kind == PodKind::WithVariable).then_some(("KAFKA_LOG_RETENTION_HOURS", "720"));
+        self.cluster.try_init(POD, &settings, variable.as_slice())?.require_success("init")?;
+
+        let mut sidecar = self.cluster.kraftlet_command(POD);
+        self.cluster
+            .node_mut(POD)?
+            .sidecar
+            .start(sidecar.args(["sidecar", "--settings"]).arg(settings).envs(variable))?;
+        let arguments: &[&str] =
+            if kind == PodKind::WithOverride { &["--override", "log.retention.hours=-1"] } else { &[] };
+        self.cluster.start_kafka_with(POD, arguments)?;
+        self.wait_for_agent(None)
+    }
+
+    /// Returns the message size.
+    fn write_settings(&mut self, lines: &str) -> Result<String> {
+        let size = (2_000_000 + self.next_number()).to_string();
+        self.cluster.set_properties(&format!("all: {{{FAST}, message.max.bytes: {size}, {lines}}}"))?;
+        Ok(size)
+    }
+
+    /// The agent has acted when it has nothing left to do, or when Kafka has the message `size` of the same commit.
+    fn wait_for_agent(&self, size: Option<String>) -> Result<()> {
+        let revision = json!(live_revision(&parse_settings("", &fs::read(self.cluster.settings_file())?)?));
+        let node = self.cluster.node(POD)?;
+        wait::until("the agent has acted on its settings", || {
+            let report = node.agent()?.status()?["properties"].take();
+            wait::holds(report["revision"] == revision, || report.to_string())?;
+            let has_acted =
+                report["inForce"] == true || (size.is_some() && read_config(node, "message.max.bytes")?.value == size);
+            wait::holds(has_acted, || report.to_string())
+        })
+    }
+
+    /// A check that deletes a record may not have reached the other topics yet. But it has ended before the next one.
+    fn wait_for_retention_check(&mut self) -> Result<()> {
+        for _ in 0..2 {
+            let topic = format!("expired-{}", self.next_number());
+            self.cluster.client()?.call(&["backdate", &topic, "1000"])?;
+            wait::until("Kafka deletes an expired record", || wait::holds(!self.has_record(&topic)?, String::new))?;
+        }
+        Ok(())
+    }
+
+    fn cause_snapshot(&self) -> Result<()> {
+        let folder = self.cluster.node(POD)?.data_folder().join("__cluster_metadata-0");
+        let newest = || -> Result<Option<PathBuf>> {
+            let files = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
+            Ok(files.filter(|path| path.extension().is_some_and(|end| end == "checkpoint")).max())
+        };
+
+        let former = newest()?;
+        let mut broker = 100;
+        self.context.eventually("Kafka writes a snapshot", || {
+            broker += 1;
+            let long_value = Vec::from_iter((0..1000).map(|partition| format!("{partition}:{broker}"))).join(",");
+            self.alter(ConfigResource::Topic(self.topic()), "leader.replication.throttled.replicas", &long_value)?;
+            wait::holds(newest()? > former, String::new)
+        })
+    }
+
+    fn alter(&self, resource: ConfigResource<'_>, key: &str, value: &str) -> Result<()> {
+        let node = self.cluster.node(POD)?;
+        let client = KraftletClient::read(&node.store_folder())?;
+        client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_config(resource, key, Some(value)).await)
+    }
+
+    fn has_record(&self, topic: &str) -> Result<bool> {
+        Ok(self.cluster.client()?.call(&["count", topic])?.concat().concat().parse::<u32>()? > 0)
+    }
+
+    fn topic(&self) -> &str {
+        self.topic.as_deref().unwrap_or_default()
+    }
+
+    fn next_number(&mut self) -> u32 {
+        self.counter += 1;
+        self.counter
+    }
+}
