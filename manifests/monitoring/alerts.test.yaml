@@ -282,6 +282,21 @@ tests:
         description: 1 nodes of events in kafka report CrlStale.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletrevocationsincomplete
+- name: a property stays unapplied
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_conditions{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640", reason="PropertyNotApplied"}', values: "1x60"}
+  alert_rule_test:
+  - {alertname: KraftletPropertyNotApplied, eval_time: 25m}
+  - alertname: KraftletPropertyNotApplied
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
+      exp_annotations:
+        summary: A changed property of events is not applied
+        description: 1 nodes of events in kafka use another value than the settings.
+        runbook: kubectl kraftlet status
+        runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 - name: the majority is lost, and some nodes report another state
   interval: 1m
   input_series:

@@ -387,6 +387,16 @@ groups:
     labels: {severity: warning}
     annotations: *log-dir-nearly-full
 
+  - alert: KraftletPropertyNotApplied
+    expr: count by (namespace, kafka_cluster) (kraftlet_conditions{reason="PropertyNotApplied"})
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A changed property of {{ $labels.kafka_cluster }} is not applied
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use another value than the settings."
+      runbook: kubectl kraftlet status
+      runbook_url: docs/runbooks.md#kraftletpropertynotapplied
+
   # All other conditions, one alert for all nodes with the same condition. Conditions with an alert above are excluded.
   - alert: KraftletConditionAffectsService
     expr: |
