@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use regex::Regex;
 
 use crate::cases::kubernetes::clients::connect_jars;
+use crate::cases::live_properties::read_config;
 use crate::cases::rights::expect_in_force;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
@@ -16,7 +17,7 @@ use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 use crate::process::{ChildProcess, output_of};
-use crate::repository;
+use crate::{repository, wait};
 
 struct Companions<'a> {
     context: &'a CaseContext<'a>,
@@ -82,12 +83,16 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     })?;
     drop(worker);
 
+    programs.cut_retention()?;
     let sides =
         programs.properties_of("mirror-reader", "source.")? + &programs.properties_of("mirror-writer", "target.")?;
     fs::write(context.folder.join("mirror"), sides + WORKER + MIRROR + &block_of_guide("properties")?)?;
     let _mirror = programs.spawn("mirror", &["org.apache.kafka.connect.mirror.MirrorMaker", "mirror"])?;
     context
         .eventually("MirrorMaker copies records, partitions and configs", || programs.call("mirrored", "exporter"))?;
+    let configs = run_tools(context, &programs.cluster, "kafka configs --describe --topic source.prices")?;
+    let is_independent = configs.contains("cleanup.policy=compact") && !configs.contains("retention.ms");
+    context.verify_observed("the mirror has not copied the cut", is_independent, &configs)?;
 
     for name in ["streams", "connect", "mirror"] {
         let log = fs::read_to_string(context.folder.join(format!("{name}.log")))?;
@@ -130,6 +135,14 @@ impl<'a> Companions<'a> {
         cluster.start_sidecars()?;
         expect_in_force(context, &cluster)?;
         Ok(Self { context, cluster, jars })
+    }
+
+    fn cut_retention(&self) -> Result<()> {
+        self.cluster.edit_settings(|text| text.replace("{all: {", "{all: {log.retention.ms: 3600000, "))?;
+        self.context.eventually("the source keeps one hour", || {
+            let found = read_config(self.cluster.first_broker()?, "log.retention.ms")?;
+            wait::holds(found.value.as_deref() == Some("3600000"), || format!("{found:?}"))
+        })
     }
 
     /// Issues a certificate, and returns the lines of a client that has it.
