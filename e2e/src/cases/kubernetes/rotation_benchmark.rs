@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 
-use crate::bench;
 use crate::bench::{BenchmarkFigure, percentile};
 use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
 use crate::kubernetes::SYSTEM_NAMESPACE;
@@ -17,6 +16,7 @@ use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{ChildProcess, append_to};
 use crate::workload::{WorkloadEvent, WorkloadEventKind, parse_events};
+use crate::{bench, wait};
 
 /// Of all runs of one command.
 #[derive(Default)]
@@ -122,10 +122,11 @@ impl CommandCost {
     }
 
     /// Adds one run, with the events of the clients `since` its start. A record that was sent before does not count: the
-    /// first ones of a new topic can wait for ten seconds.
+    /// first ones of a new topic can wait for ten seconds. One that is still outstanding does.
     pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, since: Timestamp) -> Result<()> {
         self.seconds.push(duration.as_secs_f64());
-        for event in load_events(kafka)?.iter().filter(|event| event.at >= since) {
+        let until = Timestamp::now();
+        for event in load_events(kafka, until)?.iter().filter(|event| event.at >= since) {
             match event.kind {
                 WorkloadEventKind::Leader | WorkloadEventKind::PartitionLeader => self.leader_changes += 1,
                 WorkloadEventKind::Slow => {
@@ -155,6 +156,19 @@ impl CommandCost {
     }
 }
 
-fn load_events(kafka: &KafkaPods<'_>) -> Result<Vec<WorkloadEvent>> {
-    parse_events(&kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?)
+/// Waits until all records that were sent `until` that time have their result.
+fn load_events(kafka: &KafkaPods<'_>, until: Timestamp) -> Result<Vec<WorkloadEvent>> {
+    wait::until("no record is outstanding", || {
+        let log = kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?;
+        wait::holds(log.lines().filter_map(time_without_backlog).any(|at| at >= until), String::new)?;
+        parse_events(&log)
+    })
+}
+
+/// The time of a line with the clients' counts, if each record that they have sent is acknowledged or has failed.
+fn time_without_backlog(line: &str) -> Option<Timestamp> {
+    let mut fields = line.split('\t');
+    let at = fields.next()?.parse().ok()?;
+    let [sent, acknowledged, failed] = [(); 3].map(|()| fields.next()?.parse::<u64>().ok());
+    (acknowledged? + failed? >= sent?).then_some(at)
 }
