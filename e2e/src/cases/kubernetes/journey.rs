@@ -18,6 +18,7 @@ use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::machine::FIRST_MACHINE;
 use crate::kubernetes::production::APPLICATION;
 use crate::kubernetes::volumes::create_volume;
+use crate::wait;
 
 type Step = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
@@ -76,9 +77,24 @@ fn change_property(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()>
         configs.contains(" retention.ms=259200000"),
         &configs,
     )?;
-    let log = kafka.kubectl(&["logs", "events-1", "-c", "kraftlet"])?;
-    kafka.context.verify_observed("the agent watches its settings", !log.contains("two minutes to arrive"), &log)?;
+    expect_watch(kafka)?;
     kafka.context.verify("the commit has restarted nothing", containers(kafka)? == before)
+}
+
+/// The kubelet of the tests is too fast to tell a watch by its speed. But only the watch writes this file, and an annotation
+/// never reaches a mount.
+fn expect_watch(kafka: &KafkaPods<'_>) -> Result<()> {
+    let written_at = || kafka.in_kafka("events-1", "busybox stat -c '%i %y' /run/kraftlet/newer-settings.yaml");
+    for round in 0..2 {
+        let former = written_at().ok();
+        kafka.kubectl(&["annotate", "--overwrite", "configmap", "events", &format!("example.com/round={round}")])?;
+        kafka.context.eventually("the agent reads its ConfigMap after a change", || {
+            wait::holds(Some(written_at()?) != former, || format!("{former:?}"))
+        })?;
+    }
+
+    let log = kafka.kubectl(&["logs", "events-1", "-c", "kraftlet"])?;
+    kafka.context.verify_observed("its watch has never failed", !log.contains("two minutes to arrive"), &log)
 }
 
 fn renew_all(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {
