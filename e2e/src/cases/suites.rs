@@ -16,7 +16,7 @@ const DEFAULT: &[&str] = &[
 /// Lints, oracles, and what users do in pods.
 const GATE: &[&str] = &[
     "kubernetes/journey/",
-    "kubernetes/upgrade-from-release/8ab23fb",
+    "kubernetes/upgrade-from-release/bc5418f",
     "source/tests-with-privileges",
     "source/lints",
     "source/shell-scripts",
@@ -36,6 +36,9 @@ const GATE: &[&str] = &[
     "kafka/recover-quorum/once",
     "kafka/empty-disk/static",
     "kafka/live-properties/4.4.0-dedicated",
+    "kafka/retention/4.4.0/",
+    "kafka/rights/4.4.0",
+    "faults/fixed-seed",
 ];
 
 /// Each of these compiles kraftlet once more: for another processor, in another place, or at another commit.

@@ -39,6 +39,7 @@ mod rotation_benchmark;
 mod runbooks;
 mod scale;
 mod signer;
+mod effective_state;
 mod upgrade;
 mod vault;
 
@@ -74,6 +75,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     let commits = |name, body| case(USUAL, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
 
     vec![
+        with_history(before_installation(USUAL, "upgrade-from-release/bc5418f", COMBINED_PODS, upgrade::from_bc5418f)),
         with_history(before_installation(USUAL, "upgrade-from-release/8ab23fb", COMBINED_PODS, upgrade::from_8ab23fb)),
         with_history(before_installation(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
         with_history(before_installation(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),

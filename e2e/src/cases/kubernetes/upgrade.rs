@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
+use crate::cases::kubernetes::effective_state::EffectiveState;
 use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::cases::kubernetes::repairs::lose_two_disks;
@@ -25,12 +26,109 @@ const OLD_IMAGE: &str = "registry.example.com/kraftlet:earlier";
 const GUIDE: &str = "how-to/upgrade-kraftlet.md";
 const OLDER_GUIDE: &str = "how-to/upgrade-older-releases.md";
 const UPGRADE_OF_SERVERS: &str = "how-to/upgrade-kraftlet.md#2. Upgrade webhook and signer";
-const UPGRADE_OF_AGENTS: &str = "how-to/upgrade-kraftlet.md#3. Restart each cluster";
+const UPGRADE_OF_AGENTS: &str = "how-to/upgrade-kraftlet.md#Restart the pods";
 
 /// No client has them. The first is revoked before the upgrade, and the second beside the old agents.
 const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
+
+/// Follows the guide and its rollback, in a cluster with ACLs and with dynamic configs of the old agents and of a person.
+pub(super) fn from_bc5418f(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let reader = PageReader::new(kafka)?;
+    let release = provide_release(kafka, &reader, "bc5418f")?;
+    start_old_charts(kafka, &reader)?;
+    reader.run(&format!("{} --kubernetes revoke --serial {}\n", release.kraftlet.display(), REVOKED_SERIALS[0]), "")?;
+    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
+    let state = use_live_properties(kafka, &reader)?;
+
+    reader.follow(UPGRADE_OF_SERVERS)?;
+    expect_renewals(kafka, &ca, "the new signer and the old agents")?;
+    revoke_beside_old_agents(kafka)?;
+
+    // The thread pool in the values makes the new chart restart the pods.
+    upgrade_chart_with_file(&reader)?;
+    expect_new_agents(kafka, concat!("registry.example.com/kraftlet:", env!("CARGO_PKG_VERSION")))?;
+    kafka.context.eventually("the new agents withdraw the values of the old ones", || {
+        let configs = kafka.run_tool("events-0", "configs", "--describe --entity-type brokers")?;
+        wait::holds(
+            !configs.contains("threads") && !configs.contains("retention") && !configs.contains("message"),
+            || configs,
+        )
+    })?;
+    state.expect_unchanged(kafka, "the upgrade")?;
+    expect_renewals(kafka, &ca, "the new signer and the new agents")?;
+    expect_revoked(kafka, "the new agents")?;
+    refuse_bad_properties(&reader)?;
+
+    let ca = begin_second_own_ca(kafka)?;
+    reader.follow(&format!("{GUIDE}#Back to 0.5.0"))?;
+    commit_with_old_chart(&reader, &json!({"properties": {"all": {"num.io.threads": 10}}}))?;
+    expect_status(kafka, "num.io.threads")?;
+    commit_with_old_chart(&reader, &json!({"properties": {"all": {"num.io.threads": 12}}}))?;
+
+    reader.follow_text(&start_of_earlier_release()?)?;
+    expect_renewals(kafka, &ca, "the old signer and the old agents")?;
+    expect_revoked(kafka, "the old agents after the rollback")?;
+    expect_status(kafka, "while it runs, in force")?;
+    state.expect_unchanged(kafka, "the rollback")?;
+
+    let acknowledged = kafka.end_load(true)?;
+    kafka.context.report(&format!("{acknowledged} records, none lost\n"));
+    Ok(())
+}
+
+/// The old agents set two values for each node, and replace one of the two that a person has set for the cluster.
+fn use_live_properties(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<EffectiveState> {
+    let by_hand = "log.segment.bytes=500000000,message.max.bytes=2000000";
+    kafka.run_tool("events-0", "configs", &format!("--alter --broker-defaults --add-config {by_hand}"))?;
+
+    let lines = json!({"log.retention.hours": 720, "num.io.threads": 12, "message.max.bytes": 3_000_000});
+    let load = json!({"namespace": kafka.namespace, "serviceAccount": APPLICATION});
+    let shop = json!({"principal": "User:CN=shop", "produce": ["orders"]});
+    commit_with_old_chart(reader, &json!({"properties": {"all": lines}, "clients": {"allow": [load, shop]}}))?;
+    expect_status(kafka, "while it runs, in force")?;
+    expect_status(kafka, "1 right, in force")?;
+
+    let state = EffectiveState::read(kafka)?;
+    state.check_has(&[
+        "load retention.ms=2592000000",
+        "num.io.threads=12",
+        "segment.bytes=500000000",
+        "=User:CN=shop",
+    ])?;
+    Ok(state)
+}
+
+fn commit_with_old_chart(reader: &PageReader<'_>, settings: &Value) -> Result<()> {
+    fs::write(reader.folder.join("commit.json"), json!({"settings": settings}).to_string())?;
+    reader.run("helm upgrade events old/manifests/kafka --reuse-values -f commit.json\n", "")
+}
+
+fn upgrade_chart_with_file(reader: &PageReader<'_>) -> Result<()> {
+    reader.run("helm get values events -o yaml > values.yaml\n", "")?;
+    reader.follow(&format!("{GUIDE}#Upgrade the chart"))
+}
+
+fn refuse_bad_properties(reader: &PageReader<'_>) -> Result<()> {
+    for (edit, want) in [
+        ("s/retention.hours/retention.days/", "RetentionDropped"),
+        ("s/max.bytes: .*/max.bytes: 10MB/", "PropertiesInvalid"),
+    ] {
+        reader.run(&format!("! sed '{edit}' values.yaml | helm upgrade events manifests/kafka -f -\n"), want)?;
+    }
+    Ok(())
+}
+
+/// So that the rollback comes in the first stage of a change of the CA.
+fn begin_second_own_ca(kafka: &KafkaPods<'_>) -> Result<ObservedCa> {
+    store_new_ca(kafka)?;
+    kafka.expect_plugin_succeeds(&ROTATE_TO_OWN_CA)?;
+    store_new_ca(kafka)?;
+    kafka.expect_plugin_succeeds(&["rotate-ca", "--dry-run"])?;
+    kafka.renew_all()?;
+    ObservedCa::read(kafka, CA_NAMESPACE)
+}
 
 /// Follows the guide and its way back. Each release revokes a certificate, which the other one must refuse too.
 pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
@@ -43,7 +141,7 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let template = || kafka.field("statefulset", "events", "{.metadata.uid} {.spec.template}");
     let old_template = template()?;
     reader.follow(UPGRADE_OF_SERVERS)?;
-    kafka.upgrade_chart(&[])?;
+    upgrade_chart_with_file(&reader)?;
     kafka.context.verify("the new chart restarts no pod", template()? == old_template)?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
     commit_retention(kafka, 100, "cannot apply all of them")?;
@@ -54,15 +152,8 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     expect_revoked(kafka, "the new agents")?;
 
-    // The rollback comes in the first stage of the change to a second CA of one's own.
-    store_new_ca(kafka)?;
-    kafka.expect_plugin_succeeds(&ROTATE_TO_OWN_CA)?;
-    store_new_ca(kafka)?;
-    kafka.expect_plugin_succeeds(&["rotate-ca", "--dry-run"])?;
-    kafka.renew_all()?;
-    let ca = ObservedCa::read(kafka, CA_NAMESPACE)?;
-
-    reader.follow(&format!("{GUIDE}#Back to 0.4.0"))?;
+    let ca = begin_second_own_ca(kafka)?;
+    reader.follow(&format!("{OLDER_GUIDE}#Back to 0.4.0"))?;
     reader.follow_text(&start_of_earlier_release()?)?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
     expect_revoked(kafka, "the old agents after the rollback")?;
@@ -81,6 +172,10 @@ pub(super) fn from_8ab23fb(kafka: &mut KafkaPods<'_>) -> Result<()> {
 fn commit_retention(kafka: &KafkaPods<'_>, hours: u32, want: &str) -> Result<()> {
     kafka
         .upgrade_chart(&[&json!({"settings": {"properties": {"all": {"log.retention.hours": hours}}}}).to_string()])?;
+    expect_status(kafka, want)
+}
+
+fn expect_status(kafka: &KafkaPods<'_>, want: &str) -> Result<()> {
     kafka.context.eventually(&format!("the status has {want:?}"), || {
         let status = kafka.run_plugin(&["status"])?.stdout;
         wait::holds(status.contains(want), || status)
@@ -317,9 +412,13 @@ pub(super) fn from_3f19185(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 fn restart_with_new_agents(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_plugin_succeeds(&["restart"])?;
+    expect_new_agents(kafka, images::KRAFTLET_IMAGE)
+}
+
+fn expect_new_agents(kafka: &KafkaPods<'_>, new_image: &str) -> Result<()> {
     let path = "-o=jsonpath={.items[*].spec.initContainers[*].image}";
     let images = kafka.kubectl(&["get", "pods", "-l", "app=events", path])?;
-    let is_upgraded = images.split(' ').all(|image| image == images::KRAFTLET_IMAGE);
+    let is_upgraded = images.split(' ').all(|image| image == new_image);
     kafka.context.verify_observed("every pod has the new agent", is_upgraded, &images)
 }
 
