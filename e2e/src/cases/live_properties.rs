@@ -157,8 +157,8 @@ fn removal_waits_for_the_new_pod(live: &mut LiveCluster<'_>) -> Result<()> {
 
     let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
     live.context.verify_observed(
-        "the broker has no dynamic config left",
-        !configs.contains("DYNAMIC_BROKER_CONFIG"),
+        "only the placeholder is left",
+        configs.lines().all(|line| !line.contains("DYNAMIC_BROKER_CONFIG") || line.contains("_placeholder.")),
         &configs,
     )
 }

@@ -12,6 +12,7 @@ use crate::cluster::{CLEANUP_POLICY, is_retention};
 use crate::health::Snapshot;
 use crate::kafka::{ConfigResource, ConfigSource, ConfigUpdate, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId};
 use crate::operations::properties::cluster_vote::{BrokerReport, ClusterVote, vote};
+use crate::operations::properties::note::{NOTE_VALUE, PLACEHOLDER};
 use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
 use crate::quorum::{BrokerStatus, StopDecision};
 
@@ -133,8 +134,11 @@ async fn send(
     changes: &[KeyChange],
 ) -> Result<(), String> {
     let writes = changes.iter().flat_map(|change| &change.writes);
-    let update =
-        ConfigUpdate { resource, values: writes.map(|(name, value)| (name.as_str(), value.clone())).collect() };
+    let mut values = Vec::from_iter(writes.map(|(name, value)| (name.as_str(), value.clone())));
+    if values.iter().any(|(_, value)| value.is_none()) {
+        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
+    }
+    let update = ConfigUpdate { resource, values };
 
     let connection = if context.channels.roles.is_broker() { own } else { &mut connect_to_leader(context).await? };
     connection.deadline = Instant::now() + REQUEST_TIMEOUT;

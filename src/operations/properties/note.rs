@@ -32,6 +32,11 @@ pub(super) const NOTE_PREFIX: &str = "listener.name.kraftlet_v1_";
 /// One of the few keys of a listener that Kafka also accepts for the whole cluster.
 const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 
+/// Stays where an agent has deleted a config. From 4.1 on, a starting node takes its dynamic configs from the last snapshot
+/// (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it has none at all by now. A reverted
+/// retention would then delete records again.
+pub(super) const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
+
 /// The default of that key.
 pub(super) const NOTE_VALUE: &str = "2147483647";
 

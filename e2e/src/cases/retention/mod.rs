@@ -13,32 +13,25 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::machine::apt;
 use crate::testbed::earlier_release::EarlierRelease;
 
-/// Each begins in the state that the one before it leaves.
-struct Sequence {
-    name: &'static str,
-    is_lost_by_control: bool,
-    steps: &'static [Step],
-}
+/// A name and its steps. Each sequence begins in the state that the one before it leaves.
+type Sequence = (&'static str, &'static [Step]);
 
 const MONTH: &str = "log.retention.hours: 720";
 const FOR_EVER: &str = "log.retention.ms: -1";
 const USUAL_POD: Step = NewPod(MONTH, PodKind::Usual);
 
-const OVERRIDE: Sequence = lost("an override", &[NewPod("", PodKind::WithOverride), Produce, Commit("")]);
+const OVERRIDE: Sequence = ("an override", &[NewPod("", PodKind::WithOverride), Produce, Commit("")]);
 
 const LIVE: &[Sequence] = &[
     OVERRIDE,
-    lost(
-        "a reverted line",
-        &[NewPod("", PodKind::Usual), Commit(MONTH), Produce, Commit(""), AgentRestarts, Commit("")],
-    ),
-    lost("a lost file", &[File("log.retention.ms=-1"), Commit(""), Produce, File(""), Commit("")]),
-    lost(
+    ("a reverted line", &[NewPod("", PodKind::Usual), Commit(MONTH), Produce, Commit(""), AgentRestarts, Commit("")]),
+    ("a lost file", &[File("log.retention.ms=-1"), Commit(""), Produce, File(""), Commit("")]),
+    (
         "an uncovered unit",
         &[Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
     ),
-    lost("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
-    kept(
+    ("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
+    (
         "a reverted cut in a snapshot",
         &[
             USUAL_POD,
@@ -51,13 +44,13 @@ const LIVE: &[Sequence] = &[
             KafkaRestartsAlone,
         ],
     ),
-    lost("a key that Kafka lacks", &[Commit(MONTH), Produce, Commit("log.retention.days: 60")]),
-    lost(
+    ("a key that Kafka lacks", &[Commit(MONTH), Produce, Commit("log.retention.days: 60")]),
+    (
         "a removed policy",
         &[Commit("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
     ),
-    lost("an overridden line", &[ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
-    lost(
+    ("an overridden line", &[ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
+    (
         "a value by hand in git",
         &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, NewPod("", PodKind::Usual)],
     ),
@@ -65,22 +58,14 @@ const LIVE: &[Sequence] = &[
 
 /// For a release with KAFKA-17584.
 const NOT_LIVE: &[Sequence] = &[
-    lost("a new message size", &[USUAL_POD, Produce, Commit(MONTH)]),
-    lost(
+    ("a new message size", &[USUAL_POD, Produce, Commit(MONTH)]),
+    (
         "a longer retention and a restart",
         &[Commit("log.retention.hours: 1000"), Produce, Snapshot, NewPod("log.retention.hours: 1000", PodKind::Usual)],
     ),
-    lost("an upgrade", &[NewPod("", PodKind::OfControl), Commit(MONTH), Produce, Snapshot, USUAL_POD]),
+    ("an upgrade", &[NewPod("", PodKind::OfControl), Commit(MONTH), Produce, Snapshot, USUAL_POD]),
     OVERRIDE,
 ];
-
-const fn lost(name: &'static str, steps: &'static [Step]) -> Sequence {
-    Sequence { name, is_lost_by_control: true, steps }
-}
-
-const fn kept(name: &'static str, steps: &'static [Step]) -> Sequence {
-    Sequence { name, is_lost_by_control: false, steps }
-}
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let mut cases = Vec::new();
@@ -102,11 +87,11 @@ fn run(context: &CaseContext<'_>, release: &str, sequences: &[Sequence], is_cont
     let mut trial = Trial::new(context, release, tested, control)?;
 
     let mut unexpected = Vec::new();
-    for Sequence { name, is_lost_by_control, steps } in sequences {
+    for (name, steps) in sequences {
         let is_lost = !trial.keeps_record(steps)?;
         let result = format!("{name}: the record is {}", if is_lost { "lost" } else { "kept" });
         context.note(&result);
-        if is_lost != (is_control && *is_lost_by_control) {
+        if is_lost != is_control {
             unexpected.push(result);
         }
     }
