@@ -22,6 +22,8 @@ pub struct WantedProperties {
     pub values: BTreeMap<&'static str, WantedValue>,
     /// From [`live_revision`].
     pub revision: Fingerprint,
+    /// Before that, the agent cannot tell a changed line from one that a removal has uncovered.
+    has_read_settings: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,14 +96,21 @@ impl WantedProperties {
             let is_live = roles.is_broker() && live_keys(version).contains(&key);
             values.insert(key, WantedValue { of_file: line.clone(), line, is_live, is_ordered: is_new_pod });
         }
-        Self { version, roles, properties: file.clone(), values, revision: live_revision(cluster) }
+        Self {
+            version,
+            roles,
+            properties: file.clone(),
+            values,
+            revision: live_revision(cluster),
+            has_read_settings: false,
+        }
     }
 
     /// Takes the `properties` that the `present` settings give this node.
     pub fn update(&mut self, present: &Cluster, properties: ServerProperties) {
         for (key, wanted) in &mut self.values {
             let line = LiveValue::of(properties.line_in_use(key));
-            if properties.uses_new_line(key, &self.properties) {
+            if self.has_read_settings && properties.uses_new_line(key, &self.properties) {
                 wanted.is_ordered = true;
             } else if line.text() != wanted.line.text() {
                 wanted.is_ordered = false;
@@ -110,6 +119,7 @@ impl WantedProperties {
         }
         self.properties = properties;
         self.revision = live_revision(present);
+        self.has_read_settings = true;
     }
 
     /// Whether Kafka was started with these values.

@@ -32,11 +32,6 @@ fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep 
     let server_properties = render_properties(inputs, &inputs.server_properties.lines);
     let mut accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
     accepted.identity.clone_from(&inputs.cluster.identity);
-    for line in &inputs.server_properties.replaced {
-        if cluster::is_retention(cluster::smallest_unit_key(&line.key)) {
-            accepted.replaced_lines.push((line.key.clone(), line.value.clone()));
-        }
-    }
     DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
 }
 

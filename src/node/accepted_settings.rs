@@ -26,9 +26,6 @@ pub struct AcceptedSettings {
     /// For settings without a `clusterId`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<ClusterIdentity>,
-    /// The keys and values of the retention lines that `server.properties` lacks, because a later line has replaced them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub replaced_lines: Vec<(String, String)>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -53,14 +50,7 @@ impl AcceptedSettings {
             YamlValue::Scalar { .. } | YamlValue::Sequence(_) => render(settings),
         };
         let server_properties_sha256 = Fingerprint::of(server_properties).to_string();
-        Self {
-            format_version: FORMAT_VERSION,
-            pod,
-            server_properties_sha256,
-            settings,
-            identity: None,
-            replaced_lines: Vec::new(),
-        }
+        Self { format_version: FORMAT_VERSION, pod, server_properties_sha256, settings, identity: None }
     }
 
     pub fn encode(&self) -> String {

@@ -63,8 +63,7 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
         cluster = cluster.with_identity(identity)?;
     }
     let lines = property_lines(SERVER_PROPERTIES, &server_properties)?;
-    let replaced = lines_of_file(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.replaced_lines);
-    let mut written = ServerProperties { lines, secrets: Vec::new(), replaced };
+    let mut written = ServerProperties { lines, ..ServerProperties::default() };
     // `init` writes this file only if there are passwords.
     if folder.join(SECRETS_FILE).exists() {
         written.secrets = property_lines(SECRETS_FILE, &cluster::read_no_follow(&folder.join(SECRETS_FILE))?)?;
@@ -77,12 +76,8 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
 }
 
 fn property_lines(file: &str, bytes: &[u8]) -> Result<Vec<PropertyLine>, ReportedError> {
-    Ok(lines_of_file(file, kafka::parse_properties(bytes)?))
-}
-
-fn lines_of_file(file: &str, pairs: Vec<(String, String)>) -> Vec<PropertyLine> {
     let line = |(key, value): (String, String)| PropertyLine::new(key, value, PropertyOrigin::File(file.to_owned()));
-    pairs.into_iter().map(line).collect()
+    Ok(kafka::parse_properties(bytes)?.into_iter().map(line).collect())
 }
 
 /// The run folder of this pod in the mounted settings, even if they are invalid.

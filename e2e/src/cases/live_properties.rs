@@ -94,6 +94,7 @@ fn dedicated(context: &CaseContext<'_>, release: &str) -> Result<()> {
     refused_value_holds_back_no_other(&live)?;
     unused_lines_are_named(&live)?;
     removal_waits_for_the_new_pod(&mut live)?;
+    limit_waits_for_its_policy(&live)?;
     only_a_person_shortens_a_value_by_hand(&live)
 }
 
@@ -132,7 +133,8 @@ fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
 
     live.commit("broker: {log.retention.bytes: 4000000, log.local.retention.bytes: 3000000}")?;
     live.expect(broker, "log.retention.bytes", "4000000")?;
-    live.expect(broker, "log.local.retention.bytes", "3000000")
+    live.expect(broker, "log.local.retention.bytes", "3000000")?;
+    live.cluster.client()?.call(&["alter", "10", "log.local.retention.bytes"]).map(drop)
 }
 
 fn unused_lines_are_named(live: &LiveCluster<'_>) -> Result<()> {
@@ -161,6 +163,19 @@ fn removal_waits_for_the_new_pod(live: &mut LiveCluster<'_>) -> Result<()> {
         configs.lines().all(|line| !line.contains("DYNAMIC_BROKER_CONFIG") || line.contains("_placeholder.")),
         &configs,
     )
+}
+
+fn limit_waits_for_its_policy(live: &LiveCluster<'_>) -> Result<()> {
+    let broker = live.cluster.first_broker()?;
+    set_dynamic(broker, 9091, "log.cleanup.policy", "delete")?;
+    live.commit("broker: {message.max.bytes: 4000000, log.cleanup.policy: compact, log.retention.hours: 1}")?;
+    live.expect(broker, "message.max.bytes", "4000000")?;
+    live.context
+        .verify("the old policy does not get the new limit", read_config(broker, RETENTION)?.value.is_none())?;
+
+    run_printed_command(live.context, &live.cluster, &expect_condition(live.context, broker, "PropertyOverridden")?)?;
+    live.expect(broker, RETENTION, "3600000")?;
+    expect_no_condition(live.context, broker, "PropertyNotApplied")
 }
 
 fn only_a_person_shortens_a_value_by_hand(live: &LiveCluster<'_>) -> Result<()> {

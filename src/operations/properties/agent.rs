@@ -66,8 +66,8 @@ pub(crate) async fn run_round(
 fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> String {
     match held {
         HeldValue::UntilRestart { present, next } => format!(
-            "{key} stays {present}, and becomes {next} when this pod restarts. Write the value that you want into the \
-             settings, or {RESTART}"
+            "{key} stays {present}, and becomes {next} when this pod restarts. Name the value that you want in a new or \
+             changed line of the settings, or {RESTART}"
         ),
         HeldValue::ByOverride(value) => {
             format!(
@@ -77,6 +77,14 @@ fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> Strin
         HeldValue::ByPerson => {
             format!(
                 "{key} is not changed, because it was set by hand. The condition about its dynamic config has the command"
+            )
+        }
+        HeldValue::WithKey(other) => {
+            format!("{key} waits for {other}, because half of the change could delete records")
+        }
+        HeldValue::Unapplied(_) if is_retention(key) => {
+            format!(
+                "Kafka has not applied the dynamic config {key}; its log has the cause. Restart this pod, so that its file has the settings"
             )
         }
         HeldValue::Unapplied(source) => {

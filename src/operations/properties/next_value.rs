@@ -47,25 +47,20 @@ impl<'a> KeyRules<'a> {
             return false;
         }
 
-        let needed_restart = !self.wanted.is_live && self.wanted.line != LiveValue::Default;
-        needed_restart || is_same_value(at_start, value) || keeps_more(key, at_start, value)
+        let is_removed_or_restarted = self.live_line().is_none() && !keeps_less(key, at_start, value);
+        is_removed_or_restarted || is_same_value(at_start, value) || keeps_more(key, at_start, value)
     }
 
     /// The agent's value for its node; `None` where the file or a value of the cluster counts.
     pub(super) fn of_node(self) -> Option<String> {
-        let at_start = self.observed.at_start();
-
-        // A node never hides a value of the cluster. It repeats one that a person may delete because the settings have it.
         if let Some(of_cluster) = self.observed.cluster.value {
-            let line = self.live_line()?;
-            let is_needed = is_same_value(line, of_cluster) && keeps_less(self.observed.key, at_start?, line);
-            return is_needed.then(|| line.to_owned());
+            return self.beside_cluster_value(of_cluster);
         }
 
         let present = self.observed.present()?;
         let goal = self.goal(present)?;
         let next = self.observed.step_to(if self.permits(goal, present) { goal } else { present });
-        (!is_same(Some(&next), at_start)).then_some(next)
+        (!is_same(Some(&next), self.observed.at_start())).then_some(next)
     }
 
     /// The value that a new pod would have without dynamic configs.
@@ -78,6 +73,20 @@ impl<'a> KeyRules<'a> {
 
     pub(super) fn live_line(self) -> Option<&'a str> {
         if self.wanted.is_live { self.wanted.line.named() } else { None }
+    }
+
+    /// A node never hides a value of the cluster, except with a step towards it. It repeats a retention that a person may
+    /// delete at any time, while its file is outdated and keeps less.
+    fn beside_cluster_value(self, of_cluster: &str) -> Option<String> {
+        let step = self.observed.step_to(of_cluster);
+        if !is_same_value(&step, of_cluster) {
+            return Some(step);
+        }
+
+        let at_start = self.observed.at_start()?;
+        let is_needed =
+            [self.live_line()?, of_cluster].iter().all(|value| keeps_less(self.observed.key, at_start, value));
+        (is_needed && !self.wanted.is_in_file()).then_some(step)
     }
 
     fn goal(self, present: &'a str) -> Option<&'a str> {

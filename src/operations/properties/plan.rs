@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, RETENTION_TIME, WantedProperties, keeps_less, may_forget_retention};
+use crate::cluster::{
+    CLEANUP_POLICY, LiveValue, RETENTION_TIME, WantedProperties, is_retention, keeps_less, may_forget_retention,
+};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::next_value::KeyRules;
 use crate::operations::properties::note;
@@ -30,8 +32,8 @@ pub struct PropertyPlan {
     pub needs_cluster_value: bool,
     /// Whether the node has another value than a line.
     differs: bool,
-    /// The keys whose dynamic value is no override to report, because the agents replace or withdraw it.
-    managed: Vec<&'static str>,
+    /// The dynamic configs that are no overrides to report, because the agents replace or withdraw them.
+    managed: Vec<(&'static str, ConfigSource)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +45,8 @@ pub enum HeldValue {
     /// With the value on Kafka's command line.
     ByOverride(String),
     ByPerson,
+    /// It keeps less, and waits for this other part of the retention.
+    WithKey(&'static str),
     /// Kafka stores a dynamic config that the node has not applied.
     Unapplied(ConfigSource),
 }
@@ -82,8 +86,8 @@ impl PropertyPlanner {
         let keys = Vec::from_iter(keys);
 
         let mut plan = PropertyPlan::default();
-        for (observed, _) in keys.iter().filter(|(observed, _)| observed.is_unapplied()) {
-            plan.add_unapplied(observed);
+        for (observed, wanted) in keys.iter().filter(|(observed, _)| observed.is_unapplied()) {
+            plan.add_unapplied(KeyRules { observed, wanted });
         }
         if !plan.held.is_empty() {
             return plan;
@@ -106,6 +110,7 @@ impl PropertyPlanner {
             }
             plan.cluster.extend(of_cluster);
         }
+        plan.hold_half_a_policy(keys.iter().map(|(observed, _)| observed));
         plan
     }
 
@@ -125,15 +130,16 @@ impl PropertyPlanner {
             ValueAuthor::Person => rules.replacement(value, &note),
             ValueAuthor::Agent => rules.of_cluster(value, &note),
         };
-        if next.is_some() {
-            return KeyChange::of_agent(rules, cluster, next).map(ClusterChange::new);
+        if let Some(next) = next {
+            return KeyChange::replacing(rules, cluster, note.author, next).map(ClusterChange::new);
         }
 
         if note.author == ValueAuthor::Agent {
             let is_longer = observed.at_start().is_some_and(|at_start| keeps_less(key, at_start, value));
             plan.needs_cluster_value |= is_longer && observed.has_override(wanted);
-            if !wanted.is_live {
-                plan.managed.push(key);
+            if rules.live_line().is_none() && !is_retention(key) && *key != MIN_INSYNC_REPLICAS {
+                plan.managed.push((key, ConfigSource::Cluster));
+                plan.held.extend(HeldValue::of(rules, value).map(|held| (*key, held)));
             }
             if rules.is_superseded(value) {
                 let change = KeyChange::of_agent(rules, cluster, None)?;
@@ -151,9 +157,11 @@ impl PropertyPlanner {
         if let Some((value, note)) = node.value.zip(note)
             && note.author == ValueAuthor::Person
         {
-            let line = rules.replacement(value, &note);
-            if line.is_some() && (cluster.value.is_none() || is_same(cluster.value, line)) {
-                return plan.set_on_node(rules, line);
+            if let Some(line) = rules.replacement(value, &note)
+                && (cluster.value.is_none() || is_same(cluster.value, Some(line)))
+            {
+                plan.note_min_isr(observed, Some(line));
+                return plan.node.extend(KeyChange::replacing(rules, node, note.author, line));
             }
             let notes = plan.keep(rules, node, note);
             return plan.node.extend(notes);
@@ -186,10 +194,12 @@ impl PropertyPlan {
     fn set_on_node(&mut self, rules: KeyRules<'_>, value: Option<&str>) {
         let observed = rules.observed;
         self.node.extend(KeyChange::of_agent(rules, &observed.node, value));
-        if observed.node.value.is_some() {
-            self.managed.push(observed.key);
-        }
+        self.managed.push((observed.key, ConfigSource::Node));
+        self.note_min_isr(observed, value);
+    }
 
+    /// `value` is the next one of the node.
+    fn note_min_isr(&mut self, observed: &ObservedKey<'_>, value: Option<&str>) {
         if observed.key == MIN_INSYNC_REPLICAS {
             let next = value.or(observed.cluster.value).or(observed.at_start());
             let [next, present] = [next, observed.present()].map(|value| value?.parse::<u32>().ok());
@@ -208,14 +218,37 @@ impl PropertyPlan {
         KeyChange::new(key, stored, stored.value, needs_note.then_some(note))
     }
 
-    /// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. That happens if 0.5.0
-    /// has left a thread pool halfway to the size that the file has now.
-    fn add_unapplied(&mut self, observed: &ObservedKey<'_>) {
+    /// A new cleanup policy with the old limits, or the old one with new limits, can keep less than both settings. So while
+    /// one of them waits, the others do not shorten anything.
+    fn hold_half_a_policy<'a>(&mut self, keys: impl Iterator<Item = &'a ObservedKey<'a>>) {
+        let voted = self.cluster.iter().filter(|planned| planned.kind == ClusterChangeKind::NewValue);
+        let waiting = Vec::from_iter(voted.map(|planned| planned.change.key).chain(self.held.keys().copied()));
+        let Some(first) = waiting.iter().find(|key| is_retention(key)) else { return };
+        if !waiting.contains(&CLEANUP_POLICY) && self.node.iter().all(|change| change.key != CLEANUP_POLICY) {
+            return;
+        }
+
+        for observed in keys.filter(|observed| observed.cluster.value.is_none()) {
+            let Some(value) = self.node.iter().find_map(|change| change.writes.get(observed.key)) else { continue };
+            let next = value.as_deref().or(observed.at_start());
+            if next.zip(observed.present()).is_some_and(|(next, present)| keeps_less(observed.key, next, present)) {
+                self.node.retain(|change| change.key != observed.key);
+                self.held.insert(observed.key, HeldValue::WithKey(first));
+            }
+        }
+    }
+
+    /// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. After a restart, that
+    /// happens with a thread pool that is too far from the file, whose retention may be outdated. So the node's own size
+    /// is deleted, and that of the cluster is reached in steps.
+    fn add_unapplied(&mut self, rules: KeyRules<'_>) {
+        let observed = rules.observed;
         let source = if observed.node.value.is_some() { ConfigSource::Node } else { ConfigSource::Cluster };
         self.held.insert(observed.key, HeldValue::Unapplied(source));
 
-        if observed.node.value.is_some_and(|value| observed.step_to(value) != value) {
-            self.node.extend(KeyChange::new(observed.key, &observed.node, None, None));
+        if observed.dynamic().is_some_and(|value| observed.step_to(value) != value) {
+            let step = observed.cluster.value.map(|value| observed.step_to(value));
+            self.node.extend(KeyChange::of_agent(rules, &observed.node, step.as_deref()));
         }
     }
 }
@@ -243,7 +276,9 @@ pub(crate) fn remove_own_values(
 ) {
     configs.retain(|config| !config.key.starts_with(NOTE_PREFIX));
     if let Some(plan) = plan {
-        configs.retain(|config| !plan.managed.contains(&config.key.as_str()));
+        for config in configs {
+            config.synonyms.retain(|synonym| !plan.managed.contains(&(synonym.key.as_str(), synonym.source)));
+        }
     } else if let Some(wanted) = wanted {
         configs.retain(|config| !wanted.values.contains_key(config.key.as_str()));
     }
@@ -278,6 +313,13 @@ impl KeyChange {
     fn of_agent(rules: KeyRules<'_>, stored: &DynamicValue<'_>, value: Option<&str>) -> Option<Self> {
         let note = value.map(|value| ValueNote::new(ValueAuthor::Agent, &note::intent(&rules.wanted.line), value));
         Self::new(rules.observed.key, stored, value, note)
+    }
+
+    /// A retention stays that of its person, so that a revert of the line does not shorten it.
+    fn replacing(rules: KeyRules<'_>, stored: &DynamicValue<'_>, author: ValueAuthor, value: &str) -> Option<Self> {
+        let key = rules.observed.key;
+        let author = if is_retention(key) { author } else { ValueAuthor::Agent };
+        Self::new(key, stored, Some(value), Some(ValueNote::new(author, &note::intent(&rules.wanted.line), value)))
     }
 
     /// `None` if Kafka has this value and this note already.

@@ -138,7 +138,7 @@ impl Checker {
                 }
                 self.named[index].extend(added(&node.lines, &former_lines));
             }
-            Event::AgentRestarts => self.named[index] = added(&node.lines, &node.started_with),
+            Event::AgentRestarts => self.named[index].clear(),
             Event::PodIsReplaced => {
                 self.named[index] =
                     line(&node.lines, RETENTION).into_iter().chain([value(&node.file, RETENTION)]).collect();

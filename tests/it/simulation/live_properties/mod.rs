@@ -85,8 +85,9 @@ fn removal_that_shortens_waits_for_the_new_pod() {
     let of_role = |value| Commit("combined", RETENTION, value);
     check(
         RETENTION,
-        &[(of_role(Some(64)), 64), (line(1), 64), (ROLL, 64), (of_role(None), 64), (agents, 64), (ROLL, 1)],
+        &[(of_role(Some(64)), 64), (line(1), 64), (ROLL, 64), (of_role(None), 64), (agents.clone(), 64), (ROLL, 1)],
     );
+    check(RETENTION, &[(of_role(Some(64)), 64), (line(1), 64), (of_role(None), 64), (agents, 64), (line(4), 4)]);
 }
 
 #[test]
@@ -106,16 +107,37 @@ fn value_by_hand_outlasts_removals_and_reverts() {
     check(RETENTION, &[(line(12), 12), (line(1), 1), (ROLL, 1), by_hand(100), (line(12), 100)]);
     check(
         RETENTION,
-        &[(line(12), 12), (ROLL, 12), (line(64), 64), by_hand(2), (line(12), 2), (line(13), 13), (line(4), 4)],
+        &[(line(12), 12), (ROLL, 12), (line(64), 64), by_hand(2), (line(12), 2), (line(13), 13), (line(4), 13)],
     );
 }
 
 #[test]
-fn value_by_hand_can_go_once_the_settings_have_it() {
+fn value_by_hand_can_go_while_the_files_are_outdated() {
+    for steps in [[ByHand(RETENTION, None, 100), Settle, line(100)], [line(64), Settle, ByHand(RETENTION, None, 100)]] {
+        let mut checker = Checker::start(World::default());
+        checker.run(&steps).and_then(|()| checker.run(&[Settle])).unwrap();
+        checker.world.write(None, [(RETENTION.to_owned(), None)].into());
+        assert_eq!(checker.world.in_use(RETENTION), [100; NODES]);
+    }
+}
+
+#[test]
+fn line_that_has_replaced_a_value_can_be_removed() {
+    let size = |value| Commit("all", SIZE, value);
+    check(SIZE, &[(ByHand(SIZE, None, 30), 30), (size(Some(1)), 1), (size(None), DEFAULT)]);
+    check(SIZE, &[(ByHand(SIZE, None, 30), 30), (size(Some(1)), 1), (ROLL, 1), (size(None), 1), (ROLL, DEFAULT)]);
+}
+
+#[test]
+fn retention_returns_beside_a_distant_thread_pool() {
     let mut checker = Checker::start(World::default());
-    checker.run(&[ByHand(RETENTION, None, 100), Settle, line(100), Settle]).unwrap();
-    checker.world.write(None, [(RETENTION.to_owned(), None)].into());
-    assert_eq!(checker.world.in_use(RETENTION), [100; NODES]);
+    checker.run(&[line(64), Settle]).unwrap();
+    checker.run(&[16, 32, 64].map(|size| ByHand(THREADS, None, size))).unwrap();
+
+    for event in [KafkaRestarts, AgentRuns, AgentRuns, AgentRuns] {
+        checker.world.execute(0, event);
+    }
+    assert_eq!([checker.world.in_use(RETENTION), checker.world.in_use(THREADS)], [[64; NODES]; 2]);
 }
 
 #[test]
