@@ -88,7 +88,8 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     warnings.extend(annotations::warnings(object));
     warnings.extend(stateful_set::warnings(object, Some(namespace), &cluster, &|_| None)?);
     if let Some(old) = request.old_object.pointer("/spec/template") {
-        variables::check_retention(old, pod(request), &cluster, plan::pool(object_name(object), &cluster)?)?;
+        let pool = plan::pool(object_name(object), &cluster)?;
+        warnings.extend(variables::check_retention(old, pod(request), &cluster, pool)?);
     }
     // The webhook itself makes a rolling update wait.
     warnings.retain(|warning| *warning != rolling_update_warning(object_name(object)));

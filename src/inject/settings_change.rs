@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
 use crate::cluster::{Cluster, ClusterIdentity, Pool, PoolVariables, SettingsUpdate, id_refusal};
+use crate::inject::checks::variables::is_newly_accepted;
 use crate::inject::running_revisions::{RunningRevisions, changed_staged_key};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
@@ -155,6 +156,8 @@ impl<'a> ChangeReview<'a> {
             "Then"
         } else if first.reason == Reason::PropertiesInvalid {
             "Only if a file or a variable of the pods mends that,"
+        } else if first.reason == Reason::RetentionDropped {
+            "To do it anyway, the same change must newly"
         } else {
             "To do it anyway, or if the cluster has never run,"
         };
@@ -166,6 +169,10 @@ impl<'a> ChangeReview<'a> {
 
 fn unless_accepted(finding: Finding, [old_map, new_map]: [&Value; 2]) -> Finding {
     let reason = finding.reason;
+    if reason == Reason::RetentionDropped && !is_newly_accepted(reason, [old_map, new_map]) {
+        return finding;
+    }
+
     // The revert of an accepted commit also removes its annotation.
     let was_accepted =
         reason == Reason::ChangeNeedsStages && annotation_lists(old_map, ACCEPT_ANNOTATION, reason.name());

@@ -111,11 +111,25 @@ async fn line_behind_a_variable_is_named_and_may_go() {
 
 #[tokio::test]
 async fn variable_of_a_retention_goes_only_beside_a_line() {
-    for (line, is_admitted) in [("", false), (MONTH, true)] {
+    for (line, is_admitted) in [("", false), ("log.retention.hours: 24", false), (MONTH, true)] {
         let objects = FakeApiObjects::default();
         objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&all(line)));
         let result = update_beside(&objects, "statefulsets", &set_with_variable(), &example("StatefulSet")).await;
         assert_eq!(result.is_ok(), is_admitted, "{result:?}");
         assert!(result.err().is_none_or(|refusal| refusal.contains(MONTH)));
+
+        let mut accepted = example("StatefulSet");
+        accepted["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("RetentionDropped");
+        update_beside(&objects, "statefulsets", &set_with_variable(), &accepted).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn forgotten_annotation_admits_no_second_drop() {
+    let [old, new] = [MONTH, ""].map(|line| {
+        let mut accepted = config_map(&all(line));
+        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "RetentionDropped"});
+        accepted
+    });
+    assert!(update(&old, &new, Some(true)).await.unwrap_err().contains("the same change must newly set"));
 }

@@ -16,14 +16,6 @@ use crate::cluster::retention::{RETENTION_DEFAULTS, is_retention, keeps_less};
 use crate::cluster::server_properties::{ServerProperties, properties_from_settings};
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
-/// A key of which Kafka would keep less.
-pub(crate) struct ShorterRetention<'a> {
-    key: &'static str,
-    default: &'static str,
-    old: Option<&'a PropertyLine>,
-    pub new: Option<&'a PropertyLine>,
-}
-
 pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let mut findings = new_refusals(update);
     for (old_pool, pool) in update.kept_pools() {
@@ -32,8 +24,7 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
         let now = pool_properties(update.now, pool, variables);
 
         if old_pool.roles.is_broker() && pool.roles.is_broker() {
-            findings
-                .extend(shorter_retentions(&before, &now).map(|one| one.finding(now.uses_new_line(one.key, &before))));
+            findings.extend(shorter_retentions(&before, &now));
             findings.extend(removed_lines(update.now, &before, &now));
         }
 
@@ -56,48 +47,33 @@ pub(crate) fn pool_properties(cluster: &Cluster, pool: &Pool, variables: &[Prope
     ServerProperties::of_user(lines)
 }
 
-pub(crate) fn shorter_retentions<'a>(
-    before: &'a ServerProperties,
-    now: &'a ServerProperties,
-) -> impl Iterator<Item = ShorterRetention<'a>> {
-    RETENTION_DEFAULTS.into_iter().filter_map(|(key, default)| {
-        let old = before.line_in_use(key);
-        let new = now.line_in_use(key);
-        let is_shorter =
-            keeps_less(key, LiveValue::of(new).text().unwrap_or(default), LiveValue::of(old).text().unwrap_or(default));
-        is_shorter.then_some(ShorterRetention { key, default, old, new })
-    })
-}
-
-impl ShorterRetention<'_> {
-    /// The refusal if no changed line names the new value.
-    pub(crate) fn refusal(&self) -> Finding {
-        let old = self.render(self.old);
-        let new = self.render(self.new);
-        let message = format!(
-            "properties: the brokers would lose `{old}`, and delete records by `{new}` from their next restart on. To \
-             keep the records, write `{old}` in the settings. To delete them, first change that line to the new value"
-        );
-        Finding::refusal(Reason::RetentionDropped, message)
-    }
-
-    fn finding(&self, is_named: bool) -> Finding {
-        if !is_named {
-            return self.refusal();
+/// A finding for each key of which Kafka would keep less: a warning if a changed line names the value, and else a refusal.
+pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperties) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (key, default) in RETENTION_DEFAULTS {
+        let lines = [before.line_in_use(key), now.line_in_use(key)];
+        let [old, new] = lines.map(LiveValue::of);
+        if !keeps_less(key, new.text().unwrap_or(default), old.text().unwrap_or(default)) {
+            continue;
         }
-        let old = self.render(self.old);
-        let new = self.render(self.new);
-        needs_care(&format!(
-            "properties: `{new}` deletes records that `{old}` keeps, in all topics without a value of their own"
-        ))
-    }
 
-    fn render(&self, line: Option<&PropertyLine>) -> String {
-        match line {
-            Some(line) => format!("{}: {:.40}", line.key, line.value),
-            None => format!("{}: {}", self.key, self.default),
+        let [old, new] = lines.map(|line| match line {
+            Some(line) => format!("`{}: {:.40}`", line.key, line.value),
+            None => format!("`{key}: {default}`"),
+        });
+        if now.uses_new_line(key, before) {
+            let message =
+                format!("properties: {new} deletes records that {old} keeps, in all topics without their own value");
+            findings.push(needs_care(&message));
+        } else {
+            let message = format!(
+                "properties: the brokers would lose {old}, and delete records by {new} from their next restart on. To \
+                 keep the records, write {old} in the settings. To delete them, first give that line or variable the new value"
+            );
+            findings.push(Finding::refusal(Reason::RetentionDropped, message));
         }
     }
+    findings
 }
 
 /// What `init` refuses only with the new settings. So those that run stay admitted, and so does each step of a correction.

@@ -6,6 +6,7 @@ use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::{AUTHORIZER_KEY, Cluster, Pool, PropertyLine, PropertyOrigin, UNKNOWN_VALUE};
 use crate::kafka::config_key;
+use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists};
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 /// Refuses a pod template that gains an invalid variable. Nothing overrides a variable, and the running agents do not see
@@ -36,19 +37,32 @@ pub(crate) fn check_update(old: &Value, new: &Value, cluster: &Cluster) -> Resul
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }
 
-/// Refuses a pod template that loses the variable of a retention, unless the settings name the new one.
+/// Refuses a pod template whose brokers keep less because they lose a variable. Returns the warnings.
 pub(crate) fn check_retention(
     old: &Value,
     new: &Value,
     cluster: &Cluster,
     pool: &Pool,
-) -> Result<(), InjectionRefusal> {
+) -> Result<Vec<String>, InjectionRefusal> {
+    if !pool.roles.is_broker() {
+        return Ok(Vec::new());
+    }
     let [before, now] =
         [old, new].map(|template| cluster::pool_properties(cluster, pool, &variable_lines(template, cluster)));
-    match cluster::shorter_retentions(&before, &now).find(|shorter| shorter.new.is_none()) {
-        Some(dropped) if pool.roles.is_broker() => Err(dropped.refusal().into()),
-        Some(_) | None => Ok(()),
+
+    let mut warnings = Vec::new();
+    for finding in cluster::shorter_retentions(&before, &now) {
+        if finding.is_refusal() && !is_newly_accepted(finding.reason, [old, new]) {
+            return Err(finding.into());
+        }
+        warnings.push(finding.with_reason());
     }
+    Ok(warnings)
+}
+
+/// An annotation that was left behind must not admit the next loss of records.
+pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> bool {
+    old_and_new.map(|object| annotation_lists(object, ACCEPT_ANNOTATION, reason.name())) == [false, true]
 }
 
 /// The properties from the variables of a pod template; none if these are invalid.
