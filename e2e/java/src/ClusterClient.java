@@ -123,7 +123,8 @@ public final class ClusterClient {
             return fill(load(args[0]), args[2], Integer.parseInt(args[3]), Integer.parseInt(args[4]), Integer.parseInt(args[5]),
                 Integer.parseInt(args[6]));
         } else if (command.equals("backdate") && (args.length == 3 || args.length == 4)) {
-            return backdate(load(args[0]), args[2], args.length == 4 ? Map.of("retention.ms", args[3]) : Map.of());
+            return backdate(load(args[0]), args[2],
+                args.length == 4 ? Map.of("cleanup.policy", "delete", "retention.ms", args[3]) : Map.of());
         } else if (command.equals("count") && args.length == 3) {
             return printCount(load(args[0]), args[2]);
         } else if (command.equals("delete") && args.length == 3) {

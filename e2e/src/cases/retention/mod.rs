@@ -49,7 +49,7 @@ const LIVE: &[Sequence] = &[
         "a removed policy",
         &[Commit("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
     ),
-    ("an overridden line", &[ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
+    ("an overridden line", &[USUAL_POD, ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
     (
         "a value by hand in git",
         &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, NewPod("", PodKind::Usual)],
