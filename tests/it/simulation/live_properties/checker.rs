@@ -6,9 +6,6 @@ use kraftlet::cluster::PropertyOrigin;
 
 use super::world::{DEFAULT, Event, KEYS, Lines, MIN_ISR, NODES, RETENTION, SIZE, THREADS, World, value};
 
-/// No line has one of these, because the agents cannot notice a value that replaces an equal one.
-pub(super) const BY_HAND: [u32; 3] = [2, 30, 100];
-
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     /// A group of `properties`, a key, and its value.

@@ -9,9 +9,12 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use self::checker::Step::{ByHand, Commit, Everywhere, On, Override, Settle, Variable};
-use self::checker::{BY_HAND, Checker, Step};
+use self::checker::{Checker, Step};
 use self::world::Event::{AgentRestarts, AgentRuns, KafkaRestarts, KafkaStops, PodIsReplaced, SettingsArrive};
 use self::world::{DEFAULT, MIN_ISR, NODES, RETENTION, SIZE, THREADS, Values, World};
+
+/// The agents cannot notice a value that replaces an equal one. So no line has one of these, and a node gets one more.
+const BY_HAND: [u32; 3] = [2, 30, 100];
 
 const ROLL: Step = Everywhere(PodIsReplaced);
 const REMOVAL: Step = Commit("all", RETENTION, None);
@@ -33,7 +36,7 @@ fn any_step() -> impl Strategy<Value = Step> {
     ];
     prop_oneof![
         12 => (group, key, value()).prop_map(|(group, key, value)| Commit(group, key, value)),
-        2 => (place, select(&BY_HAND)).prop_map(|((key, node), value)| ByHand(key, node, value)),
+        2 => (place, select(&BY_HAND)).prop_map(|((key, node), value)| ByHand(key, node, value + u32::from(node.is_some()))),
         1 => select(&BY_HAND).prop_map(|value| ByHand(MIN_ISR, None, value)),
         1 => (0..NODES, value()).prop_map(|(node, value)| Variable(node, value)),
         1 => (0..NODES, value()).prop_map(|(node, value)| Override(node, value)),
