@@ -9,12 +9,12 @@ use anyhow::{Context, Result};
 use regex::Regex;
 
 use crate::cases::kubernetes::clients::connect_jars;
-use crate::cases::live_properties::read_config;
 use crate::cases::rights::expect_in_force;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
+use crate::kraftlet_client::KraftletClient;
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 use crate::process::{ChildProcess, output_of};
 use crate::{repository, wait};
@@ -25,8 +25,10 @@ struct Companions<'a> {
     jars: PathBuf,
 }
 
-const SMALL_TOPICS: &str =
-    "properties: {all: {offsets.topic.num.partitions: 1, transaction.state.log.num.partitions: 1}}";
+const SMALL_TOPICS: &str = "offsets.topic.num.partitions: 1, transaction.state.log.num.partitions: 1";
+
+const MONTH_MS: &str = "2592000000";
+const HOUR_MS: &str = "3600000";
 
 const WORKER: &str = "config.storage.replication.factor=1
 offset.storage.replication.factor=1
@@ -83,16 +85,14 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     })?;
     drop(worker);
 
-    programs.cut_retention()?;
+    programs.commit_retention(MONTH_MS, HOUR_MS, "prices")?;
     let sides =
         programs.properties_of("mirror-reader", "source.")? + &programs.properties_of("mirror-writer", "target.")?;
     fs::write(context.folder.join("mirror"), sides + WORKER + MIRROR + &block_of_guide("properties")?)?;
     let _mirror = programs.spawn("mirror", &["org.apache.kafka.connect.mirror.MirrorMaker", "mirror"])?;
     context
         .eventually("MirrorMaker copies records, partitions and configs", || programs.call("mirrored", "exporter"))?;
-    let configs = run_tools(context, &programs.cluster, "kafka configs --describe --topic source.prices")?;
-    let is_independent = configs.contains("cleanup.policy=compact") && !configs.contains("retention.ms");
-    context.verify_observed("the mirror has not copied the cut", is_independent, &configs)?;
+    programs.commit_retention(HOUR_MS, MONTH_MS, "source.prices")?;
 
     for name in ["streams", "connect", "mirror"] {
         let log = fs::read_to_string(context.folder.join(format!("{name}.log")))?;
@@ -129,7 +129,9 @@ impl<'a> Companions<'a> {
         let entries = block_of_guide("yaml")?.replace('\n', "\n  ");
         let entries = Regex::new("namespace: kafka, serviceAccount: ([a-z-]+)")?
             .replace_all(&entries, "principal: 'User:CN=kafka.$1'");
-        let settings = format!("{LOCAL_CA}{SMALL_TOPICS}\nclients:\n  allow:{entries}");
+        let settings = format!(
+            "{LOCAL_CA}properties: {{all: {{{SMALL_TOPICS}, log.retention.ms: {MONTH_MS}}}}}\nclients:\n  allow:{entries}"
+        );
         let mut cluster = small_cluster(context, "4.3.1", SmallLayout::Combined(1), &settings)?;
         cluster.bring_up()?;
         cluster.start_sidecars()?;
@@ -137,11 +139,14 @@ impl<'a> Companions<'a> {
         Ok(Self { context, cluster, jars })
     }
 
-    fn cut_retention(&self) -> Result<()> {
-        self.cluster.edit_settings(|text| text.replace("{all: {", "{all: {log.retention.ms: 3600000, "))?;
-        self.context.eventually("the source keeps one hour", || {
-            let found = read_config(self.cluster.first_broker()?, "log.retention.ms")?;
-            wait::holds(found.value.as_deref() == Some("3600000"), || format!("{found:?}"))
+    /// Waits until the `topic` has the new value. It does not get that if MirrorMaker has copied the old one.
+    fn commit_retention(&self, old: &str, new: &str, topic: &str) -> Result<()> {
+        self.cluster.edit_settings(|text| text.replace(old, new))?;
+        let broker = self.cluster.first_broker()?;
+        let client = KraftletClient::read(&broker.store_folder())?;
+        self.context.eventually(&format!("{topic} has the retention {new}"), || {
+            let found = client.topic_config(&broker.listener_at(9091)?, topic, "retention.ms")?;
+            wait::holds(found == new, || found)
         })
     }
 
