@@ -8,11 +8,7 @@ use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use crate::base::{Reason, ReportedError};
 use crate::pki::certificate::Certificate;
-
-const OID: u8 = 0x06;
-const UTF8_STRING: u8 = 0x0c;
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
+use crate::pki::der::{OID, SEQUENCE, SET, UTF8_STRING, encode};
 
 /// The anchors, and those of the `candidates` that are above them. OpenSSL follows a chain to a self-signed root, also
 /// if it trusts an intermediate CA.
@@ -82,22 +78,6 @@ fn decode_text(value: &Any<'_>) -> Option<String> {
     };
     let character = |bytes: &[u8]| char::from_u32(bytes.iter().fold(0, |code, byte| code << 8 | u32::from(*byte)));
     value.data.chunks(bytes_per_character).map(character).collect()
-}
-
-/// One value in DER.
-fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
-    let mut encoded = vec![tag];
-    match u8::try_from(content.len()) {
-        Ok(length @ ..0x80) => encoded.push(length),
-        _ => {
-            let digits: Vec<u8> = content.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
-            // A length has at most eight bytes.
-            encoded.push(0x80 | digits.len() as u8);
-            encoded.extend(digits);
-        }
-    }
-    encoded.extend(content);
-    encoded
 }
 
 #[cfg(test)]

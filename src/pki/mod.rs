@@ -5,6 +5,7 @@
 //! Signing and PKCS12 encoding get their nonces and salts inside their crates, and no decision depends on them.
 
 mod file_form;
+mod der;
 mod pem;
 mod subject;
 mod validity;
@@ -24,6 +25,7 @@ mod crl;
 mod stores;
 mod jks;
 mod serial;
+mod issuer_name;
 mod sign;
 mod csr;
 mod peer_verifier;

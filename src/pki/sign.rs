@@ -1,13 +1,12 @@
 //! A certificate authority: creates or loads a CA, and signs leaves.
 //!
 //! rcgen does not validate its input, so this module does: a loaded certificate must be a CA's and have the given
-//! key, and each signed leaf is verified against the CA before it is returned. (If a CA subject repeats an attribute
-//! type, as in `DC=com, DC=acme`, rcgen writes another name.)
+//! key, and each signed leaf is verified against the CA before it is returned.
 
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, PublicKeyData, SanType, SerialNumber, SubjectPublicKeyInfo,
 };
 use rustls_pki_types::PrivatePkcs8KeyDer;
@@ -17,6 +16,7 @@ use zeroize::Zeroizing;
 use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 use crate::pki::certificate::{Certificate, ExtendedKeyUsage};
 use crate::pki::hostname::Host;
+use crate::pki::issuer_name::sign_below;
 use crate::pki::path::verify_chain;
 use crate::pki::private_key::PrivateKey;
 use crate::pki::serial::CertificateSerial;
@@ -80,7 +80,7 @@ impl CertificateAuthority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let made = params.self_signed(&*key_pair(&key)?)?;
-        Self::new(parse_created(&made)?, key)
+        Self::new(parse_created(made.der())?, key)
     }
 
     /// Loads an existing CA. The certificate must be a CA's, and `key` must be its key.
@@ -99,14 +99,7 @@ impl CertificateAuthority {
             let message = format!("the key does not belong to the CA certificate {subject:?}");
             return Err(SignError::new(Reason::CaKeyMismatch, message));
         }
-        let ca = Self { key_pair: key_pair(&key)?, certificate, key };
-        // rcgen rejects some certificates that are valid for others.
-        ca.issuer()?;
-        Ok(ca)
-    }
-
-    fn issuer(&self) -> Result<Issuer<'_, &KeyPair>, SignError> {
-        Ok(Issuer::from_ca_cert_der(self.certificate.der(), &*self.key_pair)?)
+        Ok(Self { key_pair: key_pair(&key)?, certificate, key })
     }
 
     pub fn certificate(&self) -> &Certificate {
@@ -141,7 +134,7 @@ impl CertificateAuthority {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         let public_key = SubjectPublicKeyInfo::from_der(request.public_key_info)?;
-        let leaf = parse_created(&params.signed_by(&public_key, &self.issuer()?)?)?;
+        let leaf = parse_created(&sign_below(&params, &public_key, ca, &self.key_pair)?)?;
         // A trust anchor limits no usage, so the signature need not be verified again for servers.
         let anchors = std::slice::from_ref(ca);
         verify_chain(&leaf, &[], anchors, now, Some(ExtendedKeyUsage::ClientAuth)).map_err(|error| {
@@ -225,16 +218,15 @@ fn date(at: Option<SystemTime>) -> Result<OffsetDateTime, SignError> {
         .ok_or_else(|| SignError::new(Reason::CertificateDatesInvalid, "the certificate's dates are out of range"))
 }
 
-fn parse_created(certificate: &rcgen::Certificate) -> Result<Certificate, SignError> {
+fn parse_created(der: &[u8]) -> Result<Certificate, SignError> {
     let invalid = ReportedError::new(Reason::CertificateInvalid, "the new certificate cannot be parsed");
-    Certificate::from_der(certificate.der()).map_err(|error| SignError(invalid.with_source(&error)))
+    Certificate::from_der(der).map_err(|error| SignError(invalid.with_source(&error)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::base::HasReason;
-    use crate::base::error_chain;
     use crate::pki::key_kind::KeyAlgorithm;
     use crate::pki::testing;
 
@@ -322,16 +314,14 @@ mod tests {
         assert_eq!(error.to_string(), "the CA \"CN=old\" has expired");
     }
 
-    // rcgen keeps only one value per attribute type, so the issuer that it writes is not the subject DC=com, DC=acme.
     #[test]
-    fn ca_with_a_repeated_attribute_type_is_an_error() {
+    fn leaf_has_the_name_of_its_issuer_byte_for_byte() {
         let pem = include_bytes!("../../tests/fixtures/keys/repeated-dc-ca.pem");
         let certificate = crate::pki::chain::parse_pem(pem).unwrap().remove(0);
         assert_eq!(certificate.subject(), "CN=ca,DC=acme,DC=com");
         let ca = CertificateAuthority::new(certificate, PrivateKey::from_pem(pem).unwrap()).unwrap();
-        let error = sign(&ca, &key(KeyAlgorithm::default()), testing::days(1)).unwrap_err();
-        assert_eq!(error.reason().name(), "ChainNotVerified");
-        assert!(error_chain(&error).contains(": no path from \"CN=demo-node\", issued by "), "{error:?}");
+        let leaf = sign(&ca, &key(KeyAlgorithm::default()), testing::days(1)).unwrap();
+        assert_eq!(leaf.parsed().issuer().as_raw(), ca.certificate().parsed().subject().as_raw());
     }
 
     // The CA has its key twice. rcgen determines what is printed of the second copy.
