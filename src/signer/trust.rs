@@ -109,6 +109,8 @@ pub(crate) fn config_map_data(
     data.insert(anchors_key(owner), anchors.to_owned());
     data.insert(namespace_key(owner), ca_namespace.to_owned());
     if let CaOwner::Cluster { cluster, .. } = owner {
+        // OpenSSL follows a chain to its root, and by the root every client also accepts the next issuer.
+        data.insert(format!("{cluster}.truststore.pem"), format!("{anchors}{roots}"));
         // Only a user's CA has roots. An empty value replaces those of an earlier one.
         if policy.ca == CaOrigin::Brought {
             data.insert(kubernetes::roots_key(cluster), roots.to_owned());
@@ -159,8 +161,10 @@ mod tests {
         let mut published: serde_json::Value = serde_json::from_str(published).unwrap();
         published["caStatus"] = json!({"leavesEndWithinDays": 366, "conditions": []});
         let status = PublishedCaStatus { leaves_end_within_days: Some(366), conditions: Vec::new() };
-        let want =
-            json!({"events.crt": "x", "events.ca-namespace": "cas", "events.policy.json": published.to_string()});
+        let want = json!({
+            "events.crt": "x", "events.truststore.pem": "x",
+            "events.ca-namespace": "cas", "events.policy.json": published.to_string(),
+        });
         assert_eq!(config_map_name(&owner, "system"), ("prod", TRUST_CONFIG_MAP));
         assert_eq!(json!(config_map_data(&owner, "cas", "x", "", &policy, &status)), want);
         let want = json!({"ca.crt": "x", "ca-namespace": "cas"});
