@@ -178,7 +178,7 @@ fn signature_error(cause: SignatureError, certificate: &Certificate) -> ChainVer
     }
 }
 
-fn check_critical_extensions(certificate: &Certificate) -> Result<(), ChainVerifyError> {
+pub(crate) fn check_critical_extensions(certificate: &Certificate) -> Result<(), ChainVerifyError> {
     for extension in certificate.parsed().iter_extensions().filter(|extension| extension.critical) {
         let oid = extension.oid.to_id_string();
         let is_known = PROCESSED_EXTENSIONS.contains(&oid.as_str()) || oid == CRL_DISTRIBUTION_POINTS;
@@ -196,7 +196,7 @@ pub(crate) fn critical_extension_error(certificate: &Certificate, oid: &str) -> 
 }
 
 /// `below` has the certificates of the path below `ca`, the leaf first.
-fn check_issuer(ca: &Certificate, below: &[&Certificate]) -> Result<(), ChainVerifyError> {
+pub(crate) fn check_issuer(ca: &Certificate, below: &[&Certificate]) -> Result<(), ChainVerifyError> {
     let subject = ca.subject();
     if let Some(defect) = ca.issuer_defect() {
         return Err(other(Reason::IssuerNotCa, format!("the issuer {subject:?} is not a CA: {defect}")));
@@ -204,7 +204,9 @@ fn check_issuer(ca: &Certificate, below: &[&Certificate]) -> Result<(), ChainVer
     let cas_below = counted(below).count() - 1;
     match ca.path_length() {
         Some(limit) if (limit as usize) < cas_below => {
-            let message = format!("the path length of CA {subject:?} allows {limit} CAs below it, not {cas_below}");
+            let message = format!(
+                "the path length of CA {subject:?} allows {limit} CAs below it, not {cas_below} (pathlen:{limit})"
+            );
             Err(other(Reason::ChainConstraintViolated, message))
         }
         Some(_) | None => Ok(()),
