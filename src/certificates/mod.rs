@@ -53,3 +53,4 @@ pub use sources::small_file::{ContentHash, ReadFile, SmallFileError};
 pub(crate) use sources::small_file::{MAX_READS, read_together};
 pub use sources::{BundleSource, SourceError};
 pub use truststore_check::subject_or_fingerprint;
+pub(crate) use truststore_check::{check_trust, unloadable_certificates};

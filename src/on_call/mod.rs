@@ -13,5 +13,5 @@ pub use orders::{
     ForgetOldTrustArgs, OldTrustArgs, RenewArgs, forget_old_trust, parse_timeout, print_line, progress_bar, renew,
     send, send_to_each, wait_until_done,
 };
-pub use status::{AgentResponse, StatusArgs, StatusView, exit_for, fetch_statuses, run, show};
+pub use status::{AgentResponse, StatusArgs, StatusView, exit_for, fetch_statuses, run};
 pub use table::{Cell, date, render_table, section, span};

@@ -43,16 +43,11 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 pub fn run(args: &StatusArgs) -> Result<CommandOutput, CommandError> {
     let agents = agents::select_status_ports(&args.agents)?;
     let responses = program::block_on(Exit::Undetermined, fetch_statuses(agents, RESPONSE_TIMEOUT))?;
-    Ok(show(responses, None, args.output))
+    let view = StatusView { responses, missing: None, is_stopped: false, now: SystemTime::now() };
+    Ok(CommandOutput { text: args.output.render(|| view.table(), || view.json()), exit_error: view.evaluate().1 })
 }
 
 pub type AgentResponse = (SelectedAgent, Result<Snapshot, AgentError>);
-
-/// `missing` is `None` if there is no API server to query.
-pub fn show(responses: Vec<AgentResponse>, missing: Option<MissingPods>, output: OutputFormat) -> CommandOutput {
-    let view = StatusView { responses, missing, is_stopped: false, now: SystemTime::now() };
-    CommandOutput { text: output.render(|| view.table(), || view.json()), exit_error: view.evaluate().1 }
-}
 
 /// Reads the status of all agents. The responses are in the order of the agents.
 pub async fn fetch_statuses(agents: Vec<SelectedAgent>, timeout: Duration) -> Vec<AgentResponse> {
@@ -66,6 +61,7 @@ pub async fn fetch_statuses(agents: Vec<SelectedAgent>, timeout: Duration) -> Ve
 /// The status of one cluster.
 pub struct StatusView {
     pub responses: Vec<AgentResponse>,
+    /// `None` if there is no API server to query.
     pub missing: Option<MissingPods>,
     pub is_stopped: bool,
     pub now: SystemTime,
@@ -87,7 +83,7 @@ impl StatusView {
         (health, CommandError::from_messages(exit_for(health), messages))
     }
 
-    fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let mut text = String::new();
         for (SelectedAgent { name, .. }, status) in &self.responses {
             let _ = match status {

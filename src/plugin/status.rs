@@ -2,7 +2,10 @@
 //!
 //! This file does I/O.
 
+use std::time::SystemTime;
+
 use clap::{Args, ValueEnum};
+use serde_json::json;
 
 use crate::base::reporting::BoundedText;
 use crate::on_call;
@@ -10,7 +13,10 @@ use crate::on_call::{AgentResponse, Cell, StatusView};
 use crate::operations::{access, properties};
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
-use crate::session::{ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, SettingsConfigMap, with_api};
+use crate::session::{
+    ClusterArgs, ClusterSession, CommandAccess, PodSelectionArgs, SettingsConfigMap, published_data, with_api,
+};
+use crate::state::{CaSuccession, PublishedCa, PublishedCaStatus};
 use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
@@ -21,7 +27,7 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
 
 Required permissions: list pods; get and create pods/portforward; to detect missing pods also get and list \
-statefulsets; to compare the rights also get configmaps.
+statefulsets; for the CA and the rights also get configmaps.
 Exit codes: 0 healthy, stopped, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
 node is unknown; 64 wrong usage.")]
 pub(crate) struct KubectlStatusArgs {
@@ -67,7 +73,10 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlStatusArgs) -> Result<Com
             let responses = session.fetch_statuses(&pods).await;
             let shows_progress = args.selection.is_empty() && format == OutputFormat::Table;
             let progress = if shows_progress { settings_progress(&session, &responses).await } else { None };
-            let mut output = on_call::show(responses, missing, format);
+            let published = published_data(&session).await.unwrap_or_default();
+            let cas = PublishedCaStatus::read(&published, &session.cluster).succession;
+            let view = StatusView { responses, missing, is_stopped: false, now: SystemTime::now() };
+            let mut output = show_running(&view, cas.as_ref(), format);
             if let Some(lines) = progress {
                 on_call::section(&mut output.text, &lines);
             }
@@ -86,6 +95,36 @@ async fn settings_progress(session: &ClusterSession, responses: &[AgentResponse]
         properties::properties_progress(&stored.cluster, &snapshots),
     ];
     lines.into_iter().flatten().reduce(|first, second| first + &second)
+}
+
+fn show_running(view: &StatusView, cas: Option<&CaSuccession>, format: OutputFormat) -> CommandOutput {
+    let table = || {
+        let mut text = view.table();
+        on_call::section(&mut text, &cas.map(ca_table).unwrap_or_default());
+        text
+    };
+    let json = || {
+        let mut json = view.json();
+        if let Some(fields) = json.as_object_mut() {
+            fields.extend(cas.map(|cas| ("ca".to_owned(), json!(cas))));
+        }
+        json
+    };
+    CommandOutput { text: format.render(table, json), exit_error: view.evaluate().1 }
+}
+
+fn ca_table(cas: &CaSuccession) -> String {
+    let row = |ca: &PublishedCa, signs: String| {
+        let texts = [ca.fingerprint.short(), signs, on_call::date(ca.not_after), ca.subject.to_string()];
+        texts.map(Cell::plain)
+    };
+
+    let mut rows = vec![row(&cas.signing, "now".to_owned())];
+    if let Some(next) = &cas.next {
+        let start = cas.next_signs_at.map(|at| format!("from {}", on_call::date(at)));
+        rows.push(row(next, start.unwrap_or_else(|| "not scheduled".to_owned())));
+    }
+    on_call::render_table(["CA", "SIGNS", "EXPIRES", "SUBJECT"], &rows)
 }
 
 fn show_stopped(session: &ClusterSession, format: OutputFormat) -> CommandOutput {

@@ -13,7 +13,9 @@ use crate::signer::ca_revision::CaRevision;
 use crate::signer::refusal::SignerRefusal;
 use crate::signer::trust::PublishedTrust;
 use crate::state;
-use crate::state::{CA_ANNOTATION, CaOwner, CaSecret, INPUT, OLD_UNTIL, SecretWriter};
+use crate::state::{
+    CA_ANNOTATION, COMPLETING_UNTIL, CaOwner, CaSecret, INPUT, IssuingCa, NodeNames, OLD_UNTIL, SecretWriter,
+};
 
 #[derive(Debug)]
 pub(crate) struct CaCopies {
@@ -21,13 +23,18 @@ pub(crate) struct CaCopies {
     api: ApiClient,
     /// The Secret that each cluster was last served from. If a user overwrites it, only this still has its key.
     in_use: Mutex<BTreeMap<CaOwner, CaSecret>>,
+    /// As of the last request of each cluster.
+    node_names: Mutex<BTreeMap<CaOwner, NodeNames>>,
 }
 
 const SECRET: &str = "a Secret with a user's CA";
 
+/// At most 1 KiB each. A copy has its own record of the names.
+const MAX_NOTED_CLUSTERS: usize = 512;
+
 impl CaCopies {
     pub(crate) fn new(api: ApiClient) -> Self {
-        Self { api, in_use: Mutex::default() }
+        Self { api, in_use: Mutex::default(), node_names: Mutex::default() }
     }
 
     pub(crate) fn remember(&self, owner: &CaOwner, secret: &CaSecret) {
@@ -41,6 +48,20 @@ impl CaCopies {
 
     pub(crate) fn clear(&self) {
         lock(&self.in_use).clear();
+        lock(&self.node_names).clear();
+    }
+
+    /// Returns whether the names are new.
+    pub(crate) fn note_node_names(&self, owner: &CaOwner, names: &NodeNames) -> bool {
+        let mut noted = lock(&self.node_names);
+        if noted.len() >= MAX_NOTED_CLUSTERS && !noted.contains_key(owner) {
+            noted.pop_first();
+        }
+        noted.insert(owner.clone(), names.clone()).as_ref() != Some(names)
+    }
+
+    pub(crate) fn node_names(&self, owner: &CaOwner) -> NodeNames {
+        lock(&self.node_names).get(owner).cloned().unwrap_or_default()
     }
 
     /// The clusters that have the Secret with this name as their copy or as their input.
@@ -73,40 +94,116 @@ impl CaCopies {
 
         let input = state::parse_input(owner, &named);
         let copy = match stored {
-            Some(stored) if is_from_older_backup(&stored, &input, known) => {
-                let copy = self.new_copy(owner, &named, None).map_err(SignerRefusal::unusable_ca)?;
-                self.write(Some(stored), &copy).await.map_err(SignerRefusal::api_error(SECRET))?
-            }
-            Some(stored) if is_current(&stored, &input, published) => without_withdrawn_cas(stored, published),
+            Some(stored) if self.is_restored_over_first_ca(owner, &stored) => stored,
+            Some(stored) if is_current(&stored, &input, published, known) => without_withdrawn_cas(stored, published),
             outdated => {
-                let copy = self.new_copy(owner, &named, published).map_err(SignerRefusal::unusable_ca)?;
+                self.forget_deleted_keys(owner, input.as_ref().ok()).await?;
+                let mut copy = match self.copy_from_memory(owner, published, known) {
+                    Some(copy) => copy,
+                    None => self.first_copy(owner, &input, published).map_err(SignerRefusal::unusable_ca)?,
+                };
+                self.inherit_retired(owner, &mut copy, outdated.as_ref());
                 self.write(outdated, &copy).await.map_err(SignerRefusal::api_error(SECRET))?
             }
         };
         Ok((copy, Some(input)))
     }
 
-    /// It continues with the CA in use if that is known, and otherwise begins with that of the user's Secret.
-    fn new_copy(
+    /// Whether `rotate-ca` needs the copy to sign, to complete a rotation whose input is deleted.
+    pub(crate) async fn is_completing(&self, owner: &CaOwner) -> Result<bool, SignerRefusal> {
+        let Some(copy) = self.find(&owner.copy_name()).await? else { return Ok(false) };
+        Ok(state::time_annotation(&copy, COMPLETING_UNTIL, None) > Some(SystemTime::now()))
+    }
+
+    /// Drops from memory each key of a user that the user's Secrets no longer have, so that it is never written back.
+    /// `named` is the CA in the Secret with the name of the cluster.
+    pub(crate) async fn forget_deleted_keys(
         &self,
         owner: &CaOwner,
-        users: &CaSecret,
+        named: Option<&IssuingCa>,
+    ) -> Result<(), SignerRefusal> {
+        let Some(mut copy) = self.remembered(owner).filter(state::is_copy) else { return Ok(()) };
+        let followed = self.read_input(owner, &copy).await?.and_then(Result::ok);
+
+        for (certificate, key) in [("tls.crt", "tls.key"), ("next.crt", "next.key")] {
+            let chain = state::certificates(&copy, certificate).unwrap_or_default();
+            let Some(ca) = chain.first() else { continue };
+            let is_stored = followed.iter().chain(named).any(|input| input.ca.key().matches(ca));
+            if !is_stored && !state::has_signers_subject(ca) {
+                copy.data.remove(key);
+            }
+        }
+        self.remember(owner, &copy);
+        Ok(())
+    }
+
+    /// Removes a user's keys from the copy, and retires them in the Secret of the CA that a person has `ordered`.
+    pub(crate) async fn withdraw(&self, owner: &CaOwner, ordered: &mut CaSecret) -> Result<(), SignerRefusal> {
+        let stored = self.find(&owner.copy_name()).await?;
+        self.inherit_retired(owner, ordered, stored.as_ref());
+
+        // The signer may not delete Secrets.
+        let Some(stored) = stored.filter(|stored| state::check_format(stored).is_ok()) else { return Ok(()) };
+        let mut without_keys = stored.clone();
+        without_keys.data.retain(|name, _| !name.ends_with(".key"));
+        self.write(Some(stored), &without_keys).await.map(drop).map_err(SignerRefusal::api_error(SECRET))
+    }
+
+    fn remembered(&self, owner: &CaOwner) -> Option<CaSecret> {
+        lock(&self.in_use).get(owner).cloned()
+    }
+
+    fn inherit_retired(&self, owner: &CaOwner, secret: &mut CaSecret, outdated: Option<&CaSecret>) {
+        for former in self.remembered(owner).iter().chain(outdated) {
+            state::inherit_retired(secret, former);
+        }
+    }
+
+    /// Whether a restore has replaced the copy of a CA without a predecessor. A tool has then issued that CA after the
+    /// loss, so it does not show that the restored one is outdated. The caller still compares their revisions.
+    fn is_restored_over_first_ca(&self, owner: &CaOwner, stored: &CaSecret) -> bool {
+        let Some(in_use) = self.remembered(owner) else { return false };
+        in_use.metadata.name == stored.metadata.name
+            && state::retired_cas(&in_use).is_empty()
+            && in_use.data.get("tls.crt") != stored.data.get("tls.crt")
+            && state::parse_ca_secret(stored).is_ok()
+    }
+
+    /// A copy that continues with the CA in use, if its key is known.
+    fn copy_from_memory(
+        &self,
+        owner: &CaOwner,
         published: Option<&PublishedTrust>,
-    ) -> Result<CaSecret, ReportedError> {
-        let is_published = |secret: &CaSecret| {
-            state::parse_ca_secret(secret).is_ok_and(|issuer| published.is_some_and(|trust| trust.accepts(&issuer)))
-        };
-        let in_use = lock(&self.in_use).get(owner).cloned().filter(is_published);
-        if let Some(mut copy) = in_use {
-            copy.metadata.name = owner.copy_name();
-            copy.metadata.annotations.insert(INPUT.to_owned(), owner.to_string());
-            copy.metadata.annotations.entry(CA_ANNOTATION.to_owned()).and_modify(|name| *name = owner.copy_name());
-            return Ok(copy);
+        known: &[CaRevision],
+    ) -> Option<CaSecret> {
+        let mut copy = self.remembered(owner)?;
+        let issuer = state::parse_ca_secret(&copy).ok()?;
+        if !published?.accepts(&issuer) || known.iter().any(|revision| revision.is_later_than(&issuer)) {
+            return None;
         }
 
-        let copy =
-            state::first_copy(self.api.namespace(), owner, &state::parse_input(owner, users)?, SystemTime::now());
-        Ok(if published.is_some() { state::with_unknown_clients(copy) } else { copy })
+        copy.metadata.name = owner.copy_name();
+        copy.metadata.annotations.insert(INPUT.to_owned(), owner.to_string());
+        copy.metadata.annotations.entry(CA_ANNOTATION.to_owned()).and_modify(|name| *name = owner.copy_name());
+        Some(copy)
+    }
+
+    /// A copy that begins with the CA of the user's Secret. That CA must pass the trial, unless it signs already.
+    fn first_copy(
+        &self,
+        owner: &CaOwner,
+        input: &CaInput,
+        published: Option<&PublishedTrust>,
+    ) -> Result<CaSecret, ReportedError> {
+        let input = input.as_ref().map_err(Clone::clone)?;
+        let now = SystemTime::now();
+        let copy = state::first_copy(self.api.namespace(), owner, input);
+        if published.is_some_and(|published| published.accepts(input)) {
+            return Ok(state::with_unknown_clients(state::with_unknown_leaves(copy, input, now)));
+        }
+
+        state::try_ca(input, &self.node_names(owner).or_usual(owner), now)?;
+        Ok(if published.is_some() { state::with_unknown_leaves(copy, input, now) } else { copy })
     }
 
     async fn read_input(&self, owner: &CaOwner, secret: &CaSecret) -> Result<Option<CaInput>, SignerRefusal> {
@@ -134,32 +231,28 @@ impl CaCopies {
     }
 }
 
-/// A copy outlasts a rollback of the signer and the removal of its cluster. Its CA must not sign again after those.
-fn is_current(copy: &CaSecret, input: &CaInput, published: Option<&PublishedTrust>) -> bool {
+/// A copy outlasts a rollback of the signer, and may come from an old backup. Its CA must not sign again after those.
+fn is_current(copy: &CaSecret, input: &CaInput, published: Option<&PublishedTrust>, known: &[CaRevision]) -> bool {
     // The caller reports a Secret of a newer release.
     let Ok(issuer) = state::parse_ca_secret(copy) else { return state::check_format(copy).is_err() };
     let Ok(input) = input else { return published.is_none_or(|published| published.accepts(&issuer)) };
     if issuer.anchors == input.anchors {
         return true;
     }
-
-    match published {
-        Some(published) => published.accepts(&issuer),
-        // Nothing shows that a node needs the CA of the copy, so a usable successor needs no stages.
-        None => input.is_anchored_in(&issuer.anchors) || state::import_ca(copy, input, SystemTime::now()).is_err(),
+    if known.iter().any(|revision| revision.is_later_than(&issuer)) {
+        return false;
     }
-}
 
-/// Whether the cluster has left the CAs of the copy behind, and the user's Secret has another one.
-fn is_from_older_backup(copy: &CaSecret, input: &CaInput, known: &[CaRevision]) -> bool {
-    let (Ok(issuer), Ok(input)) = (state::parse_ca_secret(copy), input) else { return false };
-    issuer.anchors != input.anchors && known.iter().any(|revision| revision.is_later_than(&issuer))
+    // In a restore, nothing is published yet, or only a CA that has not signed.
+    let Some(published) = published else { return true };
+    published.accepts(&issuer) || published.revision.as_ref().is_some_and(|revision| revision.number < issuer.revision)
 }
 
 /// After a rollback, an earlier signer publishes only what the user's Secret has. That ends the last stage.
 fn without_withdrawn_cas(copy: CaSecret, published: Option<&PublishedTrust>) -> CaSecret {
     let old = state::old_anchors(&copy).unwrap_or_default();
-    if old.is_empty() || published.is_none_or(|published| published.has_any_of(&old)) {
+    let all = state::certificates(&copy, "ca.crt").unwrap_or_default();
+    if old.is_empty() || published.is_none_or(|published| published.has_any_of(&old) || !published.has_any_of(&all)) {
         return copy;
     }
     state::with_time(copy, OLD_UNTIL, SystemTime::UNIX_EPOCH)

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, ReportedError, error_chain};
 use crate::state;
-use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, INPUT, INPUT_REFUSED, IssuingCa};
+use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, INPUT, INPUT_REFUSED, IssuingCa, NodeNames};
 
 /// The CA of a user's Secret, or why it has none.
 pub(crate) type CaInput = Result<IssuingCa, ReportedError>;
@@ -15,12 +15,14 @@ pub(crate) fn follow(
     owner: &CaOwner,
     stored: &CaSecret,
     input: Option<CaInput>,
+    node_names: &NodeNames,
     has_allowed_names: bool,
     now: SystemTime,
 ) -> CaSecret {
     let mut stored = stored.clone();
     stored.metadata.annotations.remove(INPUT_REFUSED);
     let Some(input) = input else { return stored };
+    node_names.record(&mut stored);
 
     input.and_then(|input| import(owner, &stored, &input, has_allowed_names, now)).unwrap_or_else(|error| {
         let name = stored.metadata.annotations.get(INPUT).cloned().unwrap_or_default();
@@ -42,7 +44,7 @@ fn import(
     if stored.metadata.name == owner.copy_name() {
         stored.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), input.allowed_names.clone());
     }
-    let imported = state::import_ca(&stored, input, now)?.unwrap_or(stored);
+    let imported = state::import_ca(owner, &stored, input, now)?.unwrap_or(stored);
 
     // `kubectl replace` drops the annotation, and no pod would get a certificate.
     if !has_allowed_names

@@ -8,7 +8,7 @@ use std::fmt;
 use crate::base::Reason;
 use crate::pki::{Certificate, Fingerprint};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
-use crate::state::{CaOrigin, IssuingCa, REVISION};
+use crate::state::{CaOrigin, IssuingCa, REVISION, UNUSED_REVISION};
 
 /// Written as `<format>.<number>.<anchors>.<cluster>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,12 +62,23 @@ impl CaRevision {
         }
 
         let subjects = Vec::from_iter(issuer.anchors.iter().map(Certificate::subject)).join(" and ");
-        let message = format!(
-            "the cluster has had a later CA than that of its Secret; restore a newer backup \
-             (docs/how-to/back-up-and-restore.md#an-old-backup). To accept all certificates of {subjects} again, also \
-             leaked ones, and none of a later CA: `kubectl annotate secret {secret} -n {namespace} --overwrite {REVISION}={}`",
+        let confirmation = format!(
+            "kubectl annotate secret {secret} -n {namespace} --overwrite {REVISION}={}",
             self.number.saturating_add(1)
         );
+        let message = if issuer.revision == UNUSED_REVISION {
+            format!(
+                "the cluster has run with another CA than that of its Secret; restore the signer's copy \
+                 (docs/how-to/back-up-and-restore.md#with-your-own-ca). Only without a backup, lock out the \
+                 certificates of the earlier CA: `{confirmation}`"
+            )
+        } else {
+            format!(
+                "the cluster has had a later CA than that of its Secret; restore a newer backup \
+                 (docs/how-to/back-up-and-restore.md#an-old-backup). To accept all certificates of {subjects} again, \
+                 also leaked ones, and none of a later CA: `{confirmation}`"
+            )
+        };
         Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message))
     }
 }

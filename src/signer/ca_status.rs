@@ -4,16 +4,22 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
 use crate::base::reporting::HealthCondition;
+use crate::base::{Reason, error_chain};
 use crate::certificates::{CaLocation, first_ca_expiry};
 use crate::clients::{PresentedCertificate, SerialNumber};
-use crate::pki;
 use crate::program::whole_time;
 use crate::signer::former_ca::FormerCa;
-use crate::state::{CaOwner, CaReplacementSchedule, CaSuccessor, IssuingCa};
+use crate::state::{
+    CaDefect, CaOwner, CaReplacementSchedule, CaSecret, CaSuccession, CaSuccessor, IssuingCa, NodeNames, PublishedCa,
+    TrustFirst,
+};
+use crate::{pki, state};
 
 const DAY: Duration = Duration::from_hours(24);
+
+/// The usual wait for a user's next CA is a day and a half. After a longer one, its owner takes the old key for unused.
+const MAX_SILENT_WAIT: Duration = Duration::from_hours(3 * 24);
 
 /// The holder in the serial number of a CA from 0.4.0 on. With an earlier CA, `kubectl kraftlet client --ca-secret` may
 /// have signed leaves of any lifetime.
@@ -30,23 +36,8 @@ pub fn ca_deadline(
         let signing = issuer.ca.certificate();
         return Some(HealthCondition::new(Reason::CaInputRefused, message, signing.not_before(), signing.not_after()));
     }
-    if let Some(state) = issuer.replacement_state
-        && let Some(since) = state.next.and_then(|next| next.trusted_since)
-    {
-        // Only pods verify the signer, and they fetch its next CA by themselves.
-        if state.is_requested || *owner == CaOwner::Signer {
-            return None;
-        }
-        let signs_at = schedule.next_signs_at(&state, since);
-        if matches!(state.successor, CaSuccessor::Imported { clients_until } if clients_until <= Some(signs_at)) {
-            return None;
-        }
-        let message = format!(
-            "the signer has begun to replace the CA, and the next one signs from {}; clients with a copied truststore \
-             need both CAs by then: docs/runbooks.md#kraftletcarotationscheduled",
-            whole_time(signs_at)
-        );
-        return Some(HealthCondition::new(Reason::CaRotationUnfinished, &message, since, signs_at));
+    if issuer.replacement_state.and_then(|state| state.next?.trusted_since).is_some() {
+        return rotation_condition(owner, issuer, schedule);
     }
     let signing = issuer.ca.certificate();
     let trusted = [issuer.anchors.as_slice(), &issuer.roots].concat();
@@ -54,6 +45,67 @@ pub fn ca_deadline(
     cas.push(signing);
     let since = cas.iter().copied().map(pki::expiry_warning_at).min()?;
     Some(HealthCondition { since, ..first_ca_expiry(cas, CaLocation::Signer, now)? })
+}
+
+/// The first stage of a rotation, if it is too short for a client, or keeps a user's replaced key in use for long.
+pub(crate) fn rotation_condition(
+    owner: &CaOwner,
+    issuer: &IssuingCa,
+    schedule: &CaReplacementSchedule,
+) -> Option<HealthCondition> {
+    let state = issuer.replacement_state?;
+    let since = state.next?.trusted_since?;
+    // Only pods verify the signer, and they fetch its next CA by themselves.
+    if state.is_requested || *owner == CaOwner::Signer {
+        return None;
+    }
+
+    let signs_at = schedule.next_signs_at(&state, since);
+    let covers_clients =
+        matches!(state.successor, CaSuccessor::Imported { clients_until } if clients_until <= Some(signs_at));
+    if covers_clients && signs_at <= since + MAX_SILENT_WAIT {
+        return None;
+    }
+
+    let cause = match schedule.trusted_first {
+        TrustFirst::Exactly(_) => "as --trust-first requires",
+        TrustFirst::AtLeast(_) => "because clients may not trust the next one yet",
+    };
+    let message = format!(
+        "the signer has begun to replace the CA, and the old key signs until {}, {cause}; clients with a copied \
+         truststore need both CAs by then; kubectl kraftlet rotate-ca ends the wait: \
+         docs/runbooks.md#kraftletcarotationscheduled",
+        whole_time(signs_at)
+    );
+    Some(HealthCondition::new(Reason::CaRotationUnfinished, &message, since, signs_at))
+}
+
+pub(crate) fn succession(
+    owner: &CaOwner,
+    secret: &CaSecret,
+    issuer: &IssuingCa,
+    schedule: &CaReplacementSchedule,
+    now: SystemTime,
+) -> CaSuccession {
+    let signs_at =
+        issuer.replacement_state.and_then(|state| Some(schedule.next_signs_at(&state, state.next?.trusted_since?)));
+    CaSuccession {
+        signing: PublishedCa::of(issuer.ca.certificate()),
+        next: state::next_certificate(secret).as_ref().map(PublishedCa::of),
+        next_signs_at: signs_at.filter(|_| state::try_stored_next(owner, secret, issuer, now).is_ok()),
+    }
+}
+
+/// Why the user's CA that signs would not pass its trial today. Its expiry has a condition of its own.
+pub(crate) fn failed_trial(secret: &CaSecret, issuer: &IssuingCa, now: SystemTime) -> Option<(Reason, String)> {
+    if !state::is_copy(secret) || issuer.ca.certificate().not_after() <= now {
+        return None;
+    }
+    let (reason, error) = match state::try_ca(issuer, &NodeNames::recorded_in(secret), now).err()? {
+        CaDefect::ForNodes(error) => (Reason::CaCertificateInvalid, error),
+        CaDefect::ForClients(error) => (Reason::ChainNotVerified, error),
+    };
+    Some((reason, format!("{}; correct your Secret: docs/how-to/own-ca.md#the-trial", error_chain(&error))))
 }
 
 /// The limit for all leaves of this CA and of earlier ones. `max_lifetime` is that of new leaves; the Secret has the

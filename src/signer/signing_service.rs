@@ -30,7 +30,7 @@ use crate::signer::pod_claim::PodClaim;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::settings_cache::SettingsCache;
 use crate::signer::{configured_certificate, pod_certificate_request, pod_claim};
-use crate::state::{CaOwner, IssuingCa, RecordPlace, STATE_CONFIG_MAP};
+use crate::state::{CaOwner, IssuingCa, NodeNames, RecordPlace, STATE_CONFIG_MAP};
 use crate::workloads::{KnownMetadata, Pod};
 use crate::{cluster, state};
 
@@ -291,6 +291,7 @@ impl SigningService {
         let cluster = self.settings(&claim.namespace, config_map).await?;
         let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
         let cluster_id = cluster.cluster_id.clone();
+        self.ca_store.note_node_names(&wanted.ca, &NodeNames::of_settings(&cluster, &claim.namespace));
         drop(cluster);
         self.admit_tenant(&wanted.ca, cluster_id, requester).await?;
         if let Some(recorded) = self.recorded_revision(&wanted.ca).await? {

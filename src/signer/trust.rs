@@ -160,7 +160,7 @@ mod tests {
         let published = r#"{"maxLeafLifetimeSeconds":3600,"maxNames":64,"ca":"ofOneCluster","allowedNames":[".example.com","a.test"]}"#;
         let mut published: serde_json::Value = serde_json::from_str(published).unwrap();
         published["caStatus"] = json!({"leavesEndWithinDays": 366, "conditions": []});
-        let status = PublishedCaStatus { leaves_end_within_days: Some(366), conditions: Vec::new() };
+        let status = PublishedCaStatus { leaves_end_within_days: Some(366), ..Default::default() };
         let want = json!({
             "events.crt": "x", "events.truststore.pem": "x",
             "events.ca-namespace": "cas", "events.policy.json": published.to_string(),

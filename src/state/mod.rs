@@ -24,10 +24,11 @@ mod config_maps;
 pub(crate) mod testing;
 
 pub(crate) use ca::former::{FORMER_CLUSTER_LABEL, FORMER_NAMESPACE_LABEL, former_ca_labels, former_ca_selector};
-pub(crate) use ca::import::{KEY_KEPT, retired_cas, with_unknown_clients};
+pub(crate) use ca::import::{KEY_KEPT, inherit_retired, retired_cas, with_unknown_clients, with_unknown_leaves};
 pub use ca::import::{first_copy, import_ca};
 pub use ca::input::parse_input;
 pub(crate) use ca::input::{INPUT, SecretWriter, parse_input_name};
+pub use ca::node_names::NodeNames;
 pub use ca::object::{CaSecret, SecretBytes};
 pub use ca::owner::CaOwner;
 pub(crate) use ca::owner::{CA_NAMESPACE, has_signers_subject};
@@ -36,16 +37,18 @@ pub use ca::secret::{
     parse_ca_secret, with_time,
 };
 pub(crate) use ca::secret::{
-    CA_ANNOTATION, EARLIER_CLUSTER_IDS, FORMAT, INPUT_REFUSED, NEXT_TRUSTED_SINCE, OLD_UNTIL, RESTORE, REVISION,
-    ROTATE, TENANT, certificates, check_format, cluster_ids, has_outdated_format, in_current_format, old_anchors,
-    revision_at, split_allowed_names, with_first_ca, with_revision_after,
+    CA_ANNOTATION, COMPLETING_UNTIL, EARLIER_CLUSTER_IDS, FORMAT, INPUT_REFUSED, NEXT_TRUSTED_SINCE, OLD_UNTIL,
+    RESTORE, REVISION, ROTATE, TENANT, UNUSED_REVISION, certificates, check_format, cluster_ids, has_outdated_format,
+    in_current_format, is_copy, next_certificate, old_anchors, revision_at, split_allowed_names, time_annotation,
+    with_first_ca, with_revision_after,
 };
 pub(crate) use ca::stages::is_abrupt;
 pub use ca::stages::{CaReplacementSchedule, CaReplacementStep, CaSuccessor, TrustFirst, next_ca_step};
-pub use ca::status::PublishedCaStatus;
 pub(crate) use ca::status::ca_revision_key;
+pub use ca::status::{CaSuccession, PublishedCa, PublishedCaStatus};
 pub use ca::steps::after_step;
 pub(crate) use ca::steps::without_next_ca;
+pub(crate) use ca::trial::{CaDefect, step_after_trial, try_ca, try_stored_next};
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{

@@ -1,9 +1,9 @@
 //! # Certificates
 
 macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// The certificate used as CA is not a CA certificate.
+    /// The certificate used as CA is not a CA certificate, or cannot sign for the nodes.
     ///
-    /// Provide a CA certificate with its key.
+    /// Provide a CA certificate with its key. The message has the cause.
     CaCertificateInvalid,
 
     /// The CA folder has a key without certificate.

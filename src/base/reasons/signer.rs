@@ -9,7 +9,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// a backup at once, because clients do not trust the new CA.
     CaCreated,
 
-    /// A Secret with a CA of yours is incomplete, invalid, expired, or has a retired key. The signer continues with the
+    /// A Secret with a CA of yours is incomplete, fails the trial, or has a retired key. The signer continues with the
     /// CA that it has imported before.
     ///
     /// Correct that Secret before the present CA expires: [Use your own CA](../how-to/own-ca.md#if-the-signer-refuses-a-ca).
@@ -193,7 +193,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Nodes now also trust the next CA. The message has the time from which it issues certificates.
     ///
-    /// Give the ConfigMap `kraftlet-trust` to all clients before that time, or run `kubectl kraftlet client` for them
+    /// Give `<cluster>.truststore.pem` of the ConfigMap `kraftlet-trust` to all clients before that time, or run `kubectl kraftlet client` for them
     /// again.
     NextCaTrusted,
 

@@ -104,7 +104,7 @@ impl<'a> CaSecrets<'a> {
     async fn import(&self, secret: &CaSecret, name: &str) -> Result<Option<CaSecret>, StepError> {
         let input = self.get(name, "want your CA there: docs/how-to/own-ca.md").await?;
         let input = state::parse_input(&self.owner, &input).map_err(failed)?;
-        let imported = state::import_ca(secret, &input, self.session.now().await);
+        let imported = state::import_ca(&self.owner, secret, &input, self.session.now().await);
         imported.map_err(|error| failed(error.context(format!("the signer refuses Secret {name}"))))
     }
 

@@ -90,7 +90,9 @@ pub(super) fn check_ca(
             continue;
         }
         findings.push(match condition.reason.known() {
-            Some(Reason::CaExpired) => ca.critical(Reason::CaExpired, message).with_next(NextCommand::Status),
+            Some(reason @ (Reason::CaExpired | Reason::CaCertificateInvalid)) => {
+                ca.critical(reason, message).with_next(NextCommand::Status)
+            }
             Some(Reason::CaSetAside) => ca.warning(Reason::CaSetAside, message).with_next(NextCommand::Clients),
             Some(reason @ Reason::CaRotationUnfinished) => {
                 // The nodes do not know the date.

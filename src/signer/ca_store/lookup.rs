@@ -81,7 +81,8 @@ impl CaStore {
         }
 
         let has_allowed_names = self.allowed_names.iter().any(|name| name.for_owner(owner).is_some());
-        let followed = ca_input::follow(owner, &secret, input, has_allowed_names, SystemTime::now());
+        let node_names = self.copies.node_names(owner);
+        let followed = ca_input::follow(owner, &secret, input, &node_names, has_allowed_names, SystemTime::now());
         if followed.data == secret.data && followed.metadata.annotations == secret.metadata.annotations {
             return Ok((secret, issuer));
         }
@@ -116,7 +117,14 @@ impl CaStore {
         let recovered = match (self.find_secret(&self.namespace, owner).await?, &published) {
             (Some(secret), _) if !ca_recovery::is_order(&secret) => return self.accept(owner, secret).await.map(Some),
             (Some(order), _) => self.replace_on_order(owner, order, published.as_ref()).await,
-            (None, Some(published)) => self.migrate_published(owner, published).await,
+            (None, Some(published)) => {
+                self.copies.forget_deleted_keys(owner, None).await?;
+                if self.copies.is_completing(owner).await? {
+                    let empty_input = state::in_current_format(CaSecret::empty(&self.namespace, &owner.to_string()));
+                    return self.accept(owner, empty_input).await.map(Some);
+                }
+                self.migrate_published(owner, published).await
+            }
             (None, None) => {
                 self.copies.forget(owner);
                 return Ok(None);
@@ -150,7 +158,8 @@ impl CaStore {
         ca_recovery::check_order(&order, published)?;
         let published = published.and_then(|published| Some(published.revision.as_ref()?.number));
         let latest = state::revision_at(SystemTime::now()).max(published.unwrap_or_default());
-        let secret = state::with_revision_after(state::with_first_ca(order, &self.new_ca(owner)?), latest);
+        let mut secret = state::with_revision_after(state::with_first_ca(order, &self.new_ca(owner)?), latest);
+        self.copies.withdraw(owner, &mut secret).await?;
         let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
         let message = "a new CA has been created as ordered; clients need it, and a new certificate";
         self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await

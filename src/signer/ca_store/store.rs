@@ -10,6 +10,7 @@ use kube::core::params::{ListParams, WatchParams};
 use rustls::server::WebPkiClientVerifier;
 use tokio::sync::{OwnedMutexGuard, mpsc};
 
+use crate::base::reporting::HealthCondition;
 use crate::base::{HasReason, Reason, error_chain, lock};
 use crate::health::EventType;
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, ResourcePath, WatchStream};
@@ -28,7 +29,8 @@ use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::signer::trust_publisher::TrustPublisher;
 use crate::state;
 use crate::state::{
-    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LeafHolder, PublishedCaStatus,
+    CaOrigin, CaOwner, CaReplacementSchedule, CaReplacementStep, CaSecret, IssuingCa, LeafHolder, NodeNames,
+    PublishedCaStatus, UNUSED_REVISION,
 };
 
 #[derive(Debug)]
@@ -196,6 +198,10 @@ impl CaStore {
     pub(crate) async fn check_revision(&self, owner: &CaOwner, known: &CaRevision) -> Result<(), SignerRefusal> {
         let issuer = self.issuing_ca(owner, Duration::ZERO).await?;
         if !known.is_later_than(&issuer) {
+            // A user's CA was restored without its copy, which had the end of its leaves.
+            if issuer.revision == UNUSED_REVISION && known.number > UNUSED_REVISION {
+                self.issuing_ca_for(owner, LeafHolder::ClientWithFiles, PublishedCaStatus::MIN_LEAF_LIMIT).await?;
+            }
             return Ok(());
         }
 
@@ -203,6 +209,14 @@ impl CaStore {
         lock(&self.later_revisions).insert(owner.clone(), known.clone());
         lock(&self.cache).remove(owner);
         self.find(owner).await.map(drop)
+    }
+
+    /// To be called before a node's request reads the CA. With new names, a user's CA is tried again.
+    pub(crate) fn note_node_names(&self, owner: &CaOwner, names: &NodeNames) {
+        if self.copies.note_node_names(owner, names) {
+            let has_input = |ca: &IssuingCa| ca.origin() == CaOrigin::Brought || ca.input_refusal.is_some();
+            lock(&self.cache).retain(|cached, (ca, _)| cached != owner || !has_input(ca));
+        }
     }
 
     /// The CAs to maintain after a change of this Secret. `named` is the owner by its name.
@@ -328,7 +342,8 @@ impl CaStore {
         for _ in 0..MAX_STEPS {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
-            let step = state::next_ca_step(&state, &self.schedule, now);
+            let due = state::next_ca_step(&state, &self.schedule, now);
+            let step = state::step_after_trial(owner, &secret, &issuer, due, now);
             let (reason, message) = match step {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
@@ -340,7 +355,7 @@ impl CaStore {
                     (Reason::NextCaCreated, message.to_owned())
                 }
                 CaReplacementStep::Publish => {
-                    self.publish(owner, &issuer).await?;
+                    self.publish(owner, &secret, &issuer).await?;
                     let signs_at = whole_time(self.schedule.next_signs_at(&state, now));
                     let message = format!("the new CA is trusted beside the current one, and signs from {signs_at}");
                     (Reason::NextCaTrusted, message)
@@ -361,7 +376,7 @@ impl CaStore {
             tracing::info!(reason = reason.name(), ca = %owner, "CA {owner}: {message}");
             self.queue_ca_event(owner, EventType::Normal, reason, &message);
         }
-        self.publish(owner, &issuer).await?;
+        self.publish(owner, &secret, &issuer).await?;
         Ok((secret, issuer))
     }
 
@@ -407,18 +422,28 @@ impl CaStore {
     }
 
     /// Publishes the trust anchors of a CA, and the policy of its cluster, unless the cached ones are the same.
-    async fn publish(&self, owner: &CaOwner, issuer: &IssuingCa) -> Result<(), SignerRefusal> {
+    async fn publish(&self, owner: &CaOwner, secret: &CaSecret, issuer: &IssuingCa) -> Result<(), SignerRefusal> {
         let publication = |ca: &IssuingCa| (CaRevision::of(ca), ca.roots_pem(), self.policy(owner, ca));
         let current = publication(issuer);
         if lock(&self.cache).get(owner).is_some_and(|(ca, _)| publication(ca) == current) {
             return Ok(());
         }
-        self.publisher.publish(owner, issuer, &self.policy(owner, issuer), &self.status(owner, issuer).await).await
+        let status = self.status(owner, secret, issuer).await;
+        self.publisher.publish(owner, issuer, &self.policy(owner, issuer), &status).await
     }
 
-    async fn status(&self, owner: &CaOwner, issuer: &IssuingCa) -> PublishedCaStatus {
+    async fn status(&self, owner: &CaOwner, secret: &CaSecret, issuer: &IssuingCa) -> PublishedCaStatus {
         let now = SystemTime::now();
         let mut conditions = Vec::from_iter(ca_status::ca_deadline(owner, issuer, &self.schedule, now));
+        let succession = ca_status::succession(owner, secret, issuer, &self.schedule, now);
+        // A refused input does not stop the rotation that is stored.
+        if issuer.input_refusal.is_some() && succession.next_signs_at.is_some() {
+            conditions.extend(ca_status::rotation_condition(owner, issuer, &self.schedule));
+        }
+        if let Some((reason, message)) = ca_status::failed_trial(secret, issuer, now) {
+            self.warn(owner, reason, &message);
+            conditions.push(HealthCondition::without_deadline(reason, &message, issuer.ca.certificate().not_before()));
+        }
         // No CA returns to a user's Secret.
         if issuer.origin() == CaOrigin::OfOneCluster {
             conditions.extend(ca_status::set_aside_condition(owner, &self.former_cas.list_noted(owner).await));
@@ -427,6 +452,7 @@ impl CaStore {
         PublishedCaStatus {
             leaves_end_within_days: ca_status::leaves_end_within_days(issuer, max_lifetime, now),
             conditions,
+            succession: Some(succession),
         }
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | a CA that is trusted already, and anchors for the one that signs | takes both at once: no pod is locked out |
 //! | any other CA | takes it as the next CA, which goes through the stages |
-//! | a CA that cannot be used, or an anchor that was retired | stays as it is |
+//! | a CA that fails its trial, or an anchor that was retired | stays as it is |
 //!
 //! The first row covers a renewal with the same key, a new CA below a trusted root, and an overlap that a user makes.
 
@@ -14,7 +14,8 @@ use std::time::SystemTime;
 use crate::base::{Reason, ReportedError};
 use crate::pki;
 use crate::pki::{Certificate, Fingerprint};
-use crate::state::ca::input::{INPUT, check_input};
+use crate::state::ca::input::INPUT;
+use crate::state::ca::node_names::NodeNames;
 use crate::state::ca::object::{CaSecret, SecretBytes};
 use crate::state::ca::owner::CaOwner;
 use crate::state::ca::secret::{
@@ -24,6 +25,7 @@ use crate::state::ca::secret::{
 };
 use crate::state::ca::status::PublishedCaStatus;
 use crate::state::ca::steps::without_next_ca;
+use crate::state::ca::trial::{try_ca, try_stored_next, try_successor};
 
 /// On a copy whose last import has brought no new key, although it looks like a change of the CA.
 pub(crate) const KEY_KEPT: &str = "kraftlet.dev/key-kept";
@@ -34,29 +36,43 @@ const RETIRED: &str = "retired-cas";
 /// Ten years of cert-manager's default.
 const MAX_RETIRED: usize = 64;
 
-/// The copy of a CA that has no predecessor. It may have signed before, so the end of its leaves is unknown.
-pub fn first_copy(namespace: &str, owner: &CaOwner, input: &IssuingCa, now: SystemTime) -> CaSecret {
+/// The copy of a CA that has no predecessor.
+pub fn first_copy(namespace: &str, owner: &CaOwner, input: &IssuingCa) -> CaSecret {
     let mut copy = in_current_format(CaSecret::empty(namespace, &owner.copy_name()));
     copy.metadata.annotations.insert(INPUT.to_owned(), owner.to_string());
     copy.metadata.annotations.insert(ALLOWED_NAMES.to_owned(), input.allowed_names.clone());
     put_input(&mut copy, "tls", input);
     put_certificates(&mut copy, "ca.crt", &input.anchors);
     put_certificates(&mut copy, "client-roots.crt", &input.roots);
+    copy
+}
 
+/// For the first copy of a CA that may have signed before.
+pub(crate) fn with_unknown_leaves(copy: CaSecret, input: &IssuingCa, now: SystemTime) -> CaSecret {
     let leaves_until = input.ca.certificate().not_after().min(now + PublishedCaStatus::MIN_LEAF_LIMIT);
     with_time(copy, LEAVES_UNTIL, leaves_until)
 }
 
 /// The signer's Secret after it has taken over the input; `None` if it has done so before.
-pub fn import_ca(stored: &CaSecret, input: &IssuingCa, now: SystemTime) -> Result<Option<CaSecret>, ReportedError> {
+pub fn import_ca(
+    owner: &CaOwner,
+    stored: &CaSecret,
+    input: &IssuingCa,
+    now: SystemTime,
+) -> Result<Option<CaSecret>, ReportedError> {
     let present = parse_ca_secret(stored)?;
     if has_imported(stored, input)? {
-        return Ok(None);
+        return try_stored_next(owner, stored, &present, now).map(|()| None);
     }
 
     let mut copy = if is_copy(stored) { stored.clone() } else { as_copy(stored.clone(), &present) };
-    check_input(input, now)?;
     update_retired(&mut copy, &present, input)?;
+    // A CA that signs with a defect may stay. Otherwise its owner could neither revert a change nor remove an anchor.
+    let names = NodeNames::recorded_in(stored).or_usual(owner);
+    let stays = chain(input) == chain(&present) && input.is_anchored_in(&input.anchors);
+    if !stays || try_ca(&present, &names, now).is_ok() {
+        try_successor(input, &present, &names, now)?;
+    }
 
     let signing = present.ca.certificate();
     let has_next = next_certificate(&copy).is_some();
@@ -87,8 +103,33 @@ pub(crate) fn with_unknown_clients(mut copy: CaSecret) -> CaSecret {
 
 /// The certificates that earlier inputs have had.
 pub(crate) fn retired_cas(copy: &CaSecret) -> BTreeSet<Fingerprint> {
-    let noted = copy.data.get(RETIRED).and_then(|text| str::from_utf8(text.expose()).ok()).unwrap_or_default();
-    noted.lines().filter_map(|line| line.split_once(' ')?.1.parse().ok()).collect()
+    retired_lines(copy).filter_map(|line| line.split_once(' ')?.1.parse().ok()).collect()
+}
+
+/// For a Secret that takes the place of `former` without stages: it retires the user's CAs that it drops, and those
+/// that were retired there.
+pub(crate) fn inherit_retired(secret: &mut CaSecret, former: &CaSecret) {
+    let mut inherited = Vec::from_iter(users_cas(former).iter().map(retired_line));
+    inherited.extend(retired_lines(former).map(str::to_owned));
+    let kept = users_cas(secret);
+    inherited.retain(|line| kept.iter().all(|ca| !line.starts_with(&key_digest(ca))));
+
+    let retired = retired_lines(secret).map(str::to_owned).chain(inherited).collect();
+    put_retired(secret, retired);
+}
+
+/// The trust anchors of a copy, and the CA that signs.
+fn users_cas(secret: &CaSecret) -> Vec<Certificate> {
+    if !is_copy(secret) {
+        return Vec::new();
+    }
+    let mut cas = certificates(secret, "ca.crt").unwrap_or_default();
+    cas.extend(certificates(secret, "tls.crt").unwrap_or_default().into_iter().next());
+    cas
+}
+
+fn retired_lines(copy: &CaSecret) -> impl Iterator<Item = &str> {
+    copy.data.get(RETIRED).and_then(|text| str::from_utf8(text.expose()).ok()).unwrap_or_default().lines()
 }
 
 fn has_imported(stored: &CaSecret, input: &IssuingCa) -> Result<bool, ReportedError> {
@@ -167,16 +208,26 @@ fn update_retired(copy: &mut CaSecret, present: &IssuingCa, input: &IssuingCa) -
     }
 
     let replaced = union(&certificates(copy, INPUT_ANCHORS)?, std::slice::from_ref(present.ca.certificate()));
-    let mut retired = Vec::from_iter(replaced.iter().map(|ca| format!("{} {}", key_digest(ca), ca.fingerprint())));
+    let mut retired = Vec::from_iter(replaced.iter().map(retired_line));
     retired.extend(noted.lines().map(str::to_owned));
     retired.retain(|line| {
         input.anchors.iter().chain([input.ca.certificate()]).all(|kept| !line.starts_with(&key_digest(kept)))
     });
-    retired.truncate(MAX_RETIRED);
-    if !retired.is_empty() {
-        copy.data.insert(RETIRED.to_owned(), SecretBytes::new(retired.join("\n")));
-    }
+    put_retired(copy, retired);
     Ok(())
+}
+
+fn put_retired(copy: &mut CaSecret, mut lines: Vec<String>) {
+    let mut seen = BTreeSet::new();
+    lines.retain(|line| seen.insert(line.clone()));
+    lines.truncate(MAX_RETIRED);
+    if !lines.is_empty() {
+        copy.data.insert(RETIRED.to_owned(), SecretBytes::new(lines.join("\n")));
+    }
+}
+
+fn retired_line(ca: &Certificate) -> String {
+    format!("{} {}", key_digest(ca), ca.fingerprint())
 }
 
 fn key_digest(ca: &Certificate) -> String {

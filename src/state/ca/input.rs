@@ -7,12 +7,9 @@
 //!
 //! In both cases a release without copies finds a user's CA under the name that it reads.
 
-use std::time::{Duration, SystemTime};
-
-use crate::base::{HasReason, Reason, ReportedError};
+use crate::base::{Reason, ReportedError};
 use crate::kubernetes::is_dns_name;
 use crate::pki;
-use crate::pki::Certificate;
 use crate::state::ca::object::CaSecret;
 use crate::state::ca::owner::{CaOwner, has_signers_subject};
 use crate::state::ca::secret::{CA_ANNOTATION, INPUT_ANCHORS, IssuingCa, certificates, is_copy, parse_ca_secret};
@@ -31,9 +28,6 @@ pub(crate) const INPUT: &str = "kraftlet.dev/ca-input";
 
 /// On a user's Secret, with the value `issuer`: the nodes trust only the CA that signs, and `ca.crt` is for clients.
 pub(crate) const ANCHORS: &str = "kraftlet.dev/anchors";
-
-/// cert-manager does not backdate a certificate, and its clock may be ahead.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
 impl SecretWriter {
     pub(crate) fn of(secret: &CaSecret) -> Self {
@@ -86,39 +80,4 @@ pub fn parse_input(owner: &CaOwner, secret: &CaSecret) -> Result<IssuingCa, Repo
         [certificates(&secret, "tls.crt")?, stated.anchors, certificates(&secret, "client-roots.crt")?].concat();
     let roots = pki::with_roots(&anchors, &above).split_off(1);
     Ok(IssuingCa { anchors, roots, ..stated })
-}
-
-/// Refuses a CA whose leaves a node or a client would not accept.
-pub(super) fn check_input(input: &IssuingCa, now: SystemTime) -> Result<(), ReportedError> {
-    let signing = input.ca.certificate();
-    let subject = signing.subject();
-    if let Some(defect) = signing.issuer_defect() {
-        return Err(ReportedError::new(Reason::CaCertificateInvalid, format!("{subject} cannot sign: {defect}")));
-    }
-    if !input.is_anchored_in(&input.anchors) {
-        let message = format!("ca.crt has neither the CA {subject} of tls.crt nor one above it");
-        return Err(ReportedError::new(Reason::CaSecretIncomplete, message));
-    }
-
-    let known = [input.anchors.as_slice(), &input.roots].concat();
-    check_dates(signing, now)?;
-    for ca in pki::issuers_above(signing, &input.intermediates, &known) {
-        check_dates(ca, now)?;
-    }
-
-    let has_named_issuer = !signing.is_self_issued() && input.roots.iter().any(|root| signing.names_as_issuer(root));
-    if has_named_issuer && let Err(error) = pki::verify_chain(signing, &[], &input.roots, now + CLOCK_TOLERANCE, None) {
-        let message = format!("clients would not accept {subject} below its root");
-        return Err(ReportedError::new(error.reason(), message).with_source(&error));
-    }
-    Ok(())
-}
-
-fn check_dates(ca: &Certificate, now: SystemTime) -> Result<(), ReportedError> {
-    if ca.validity().is_valid_at(now + CLOCK_TOLERANCE) {
-        return Ok(());
-    }
-    let [start, end] = [ca.not_before(), ca.not_after()].map(pki::timestamp);
-    let message = format!("the CA {} is valid only from {start} to {end}", ca.subject());
-    Err(ReportedError::new(Reason::CaCertificateInvalid, message))
 }

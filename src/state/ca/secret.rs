@@ -110,11 +110,18 @@ pub(crate) const RESTORE: &str = "kraftlet.dev/restore";
 /// `not_before` of the oldest trust anchor in seconds, which also orders the Secrets of releases that did not count.
 pub(crate) const REVISION: &str = "kraftlet.dev/ca-revision";
 
+/// The revision of a user's CAs until the cluster's first leaf. It is lower than any that a node knows, because a tool
+/// may have issued these CAs while the cluster is being restored.
+pub(crate) const UNUSED_REVISION: u64 = 0;
+
 /// Why the signer has not imported the present content of the user's Secret.
 pub(crate) const INPUT_REFUSED: &str = "kraftlet.dev/input-refused";
 
 /// See [`CaSuccessor::Imported`].
 pub(crate) const CLIENTS_UNTIL: &str = "kraftlet.dev/clients-until";
+
+/// Set by `rotate-ca` on a copy: until this time it signs although the user's Secret is deleted.
+pub(crate) const COMPLETING_UNTIL: &str = "kraftlet.dev/completing-until";
 
 pub(crate) const INPUT_ANCHORS: &str = "input.crt";
 pub(crate) const INPUT_ROOTS: &str = "input-roots.crt";
@@ -225,6 +232,9 @@ fn replacement_state(secret: &CaSecret, signing: &Certificate) -> Result<CaRepla
 
 fn revision(secret: &CaSecret, anchors: &[Certificate]) -> u64 {
     let counted = secret.metadata.annotations.get(REVISION).and_then(|text| text.parse().ok());
+    if is_copy(secret) && counted <= Some(UNUSED_REVISION) && !secret.metadata.annotations.contains_key(LEAVES_UNTIL) {
+        return UNUSED_REVISION;
+    }
     let oldest = anchors.iter().map(Certificate::not_before).min();
     counted.max(oldest.map(revision_at)).unwrap_or_default()
 }
@@ -233,8 +243,11 @@ pub(crate) fn revision_at(time: SystemTime) -> u64 {
     time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// Marks the Secret as later than all with this revision.
+/// Marks the Secret as later than all with this revision. An unused copy stays unused.
 pub(crate) fn with_revision_after(mut secret: CaSecret, earlier: u64) -> CaSecret {
+    if earlier == UNUSED_REVISION && is_copy(&secret) {
+        return secret;
+    }
     secret.metadata.annotations.insert(REVISION.to_owned(), earlier.saturating_add(1).to_string());
     secret
 }
@@ -379,20 +392,20 @@ impl IssuingCa {
         pki::is_anchored(self.ca.certificate(), &self.intermediates, anchors)
     }
 
-    /// The annotations to write before a leaf with this lifetime is issued.
+    /// The annotations to write before a leaf with this lifetime is issued. A lifetime of zero stands for no leaf.
     pub fn unrecorded_ends(
         &self,
         holder: LeafHolder,
         life: Duration,
         now: SystemTime,
     ) -> Vec<(&'static str, SystemTime)> {
-        let Some(state) = self.replacement_state else { return Vec::new() };
+        let Some(state) = self.replacement_state.filter(|_| !life.is_zero()) else { return Vec::new() };
         let end = now.checked_add(life).unwrap_or(now).min(state.signing.not_after);
         let mut recorded = vec![(LEAVES_UNTIL, state.leaves_until)];
 
         let needs_next_ca = match holder {
             LeafHolder::Node => false,
-            LeafHolder::Application => !life.is_zero(),
+            LeafHolder::Application => true,
             LeafHolder::ClientWithFiles => self.roots.is_empty(),
         };
         if let CaSuccessor::Imported { clients_until } = state.successor

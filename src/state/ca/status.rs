@@ -3,13 +3,14 @@
 //! It is a part of the published policy. So a signer of an earlier release removes it, and leaves no outdated copy.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::base::reporting::HealthCondition;
+use crate::base::reporting::{BoundedText, HealthCondition, json_format};
 use crate::kubernetes::policy_key;
+use crate::pki::{Certificate, Fingerprint};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -18,6 +19,35 @@ pub struct PublishedCaStatus {
     /// has no complete record of them, as with a user's CA.
     pub leaves_end_within_days: Option<u32>,
     pub conditions: Vec<HealthCondition>,
+    /// Signers before 0.6.0 did not publish it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub succession: Option<CaSuccession>,
+}
+
+/// Which CA signs, and which one follows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CaSuccession {
+    pub signing: PublishedCa,
+    pub next: Option<PublishedCa>,
+    /// `None` also while the next CA is not published yet, or fails its trial.
+    #[serde(default, with = "json_format")]
+    pub next_signs_at: Option<SystemTime>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PublishedCa {
+    pub subject: BoundedText,
+    pub fingerprint: Fingerprint,
+    #[serde(with = "json_format")]
+    pub not_after: SystemTime,
+}
+
+impl PublishedCa {
+    pub(crate) fn of(ca: &Certificate) -> Self {
+        Self { subject: BoundedText::new(ca.subject()), fingerprint: ca.fingerprint(), not_after: ca.not_after() }
+    }
 }
 
 /// The key of the CA's latest revision, beside the trust anchors and in `kraftlet-state`.

@@ -15,11 +15,11 @@ use crate::support::signer_bench::{BUNDLE, CONFIG_MAP, SETTINGS, SignerTestBench
 use crate::support::wait::wait_for;
 
 /// The order for the CA with these published trust anchors, as docs/how-to/back-up-and-restore.md creates it.
-fn order(path: &str, anchors: &str) -> Value {
+pub(super) fn order(path: &str, anchors: &str) -> Value {
     secret(path, &[("replace-ca", &Fingerprint::of(anchors.as_bytes()).to_string())])
 }
 
-fn lose_ca(bench: &SignerTestBench) {
+pub(super) fn lose_ca(bench: &SignerTestBench) {
     bench.objects.remove(SECRET);
     wait_until_lost(bench, "prod.events", "CaLost");
 }

@@ -6,8 +6,12 @@ mod migration;
 mod old_backup;
 mod own;
 mod removal;
+mod restore;
 mod status;
 mod tenant;
+mod trial;
+mod users_secret;
+mod withdrawal;
 
 use std::time::SystemTime;
 

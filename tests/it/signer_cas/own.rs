@@ -1,95 +1,18 @@
 //! A person or a tool writes the Secret of a CA.
 
-use std::collections::BTreeSet;
+use rcgen::{CertificateParams, KeyPair};
+use serde_json::json;
 
-use kraftlet::pki::Certificate;
-use rcgen::{CertificateParams, Issuer, KeyPair};
-use serde_json::{Value, json};
-
+use crate::signer_cas::users_secret::{
+    ALLOWED_NAMES, FLAGS, await_import, await_refusal, company_ca, expect, issuer_below, overwrite, self_signed,
+    start_with, start_with_signers_ca, users_secret,
+};
 use crate::signer_cas::{
     SECRET, TestCa, annotate, certificates, complete_rotation, confirm, copy_path, end_stage, publish, published,
     secret, wait_until_lost,
 };
 use crate::support::aged_ca::aged_ca;
-use crate::support::signer_bench::{SignerTestBench, TRUST};
-use crate::support::wait::wait_for;
-
-/// The next check of all CAs is in ten minutes, so only the watch notices the changes.
-const FLAGS: &[&str] = &["--ca-namespace=cas"];
-
-const ALLOWED_NAMES: &str = "kraftlet.dev/allowed-names";
-
-fn self_signed(params: &CertificateParams) -> TestCa {
-    let key = KeyPair::generate().unwrap();
-    TestCa { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
-}
-
-/// All have the same subject.
-fn company_ca() -> TestCa {
-    self_signed(&aged_ca("company", 1, 89))
-}
-
-fn issuer_below(root: &TestCa) -> TestCa {
-    let key = KeyPair::generate().unwrap();
-    let root = Issuer::new(aged_ca("company", 1, 89), KeyPair::from_pem(&root.key).unwrap());
-    TestCa { certificate: aged_ca("issuer", 1, 80).signed_by(&key, &root).unwrap().pem(), key: key.serialize_pem() }
-}
-
-fn users_secret(path: &str, ca: &TestCa, trusted: &[&TestCa]) -> Value {
-    let anchors = String::from_iter(trusted.iter().map(|ca| ca.certificate.as_str()));
-    let mut secret = secret(path, &[("tls.crt", &ca.certificate), ("tls.key", &ca.key), ("ca.crt", &anchors)]);
-    secret["metadata"]["labels"] = json!({"kraftlet.dev/component": "signer-ca"});
-    secret["metadata"]["annotations"] = json!({ALLOWED_NAMES: "events-node"});
-    secret
-}
-
-fn overwrite(bench: &SignerTestBench, ca: &TestCa, trusted: &[&TestCa]) {
-    bench.objects.put(SECRET, users_secret(SECRET, ca, trusted));
-}
-
-fn start_with(ca: &TestCa, anchor: &TestCa) -> SignerTestBench {
-    let bench = SignerTestBench::start(FLAGS);
-    overwrite(&bench, ca, &[anchor]);
-    expect(&bench, ca, &[anchor]);
-    bench
-}
-
-fn start_with_signers_ca() -> (SignerTestBench, TestCa) {
-    let bench = SignerTestBench::start(FLAGS);
-    bench.fetch().unwrap();
-    let created = TestCa { certificate: published(&bench), key: String::new() };
-    (bench, created)
-}
-
-#[track_caller]
-fn expect(bench: &SignerTestBench, signing: &TestCa, trusted: &[&TestCa]) {
-    let set = |all: &[Certificate]| BTreeSet::from_iter(all.iter().map(Certificate::fingerprint));
-    let want = set(&Vec::from_iter(trusted.iter().flat_map(|ca| certificates(&ca.certificate))));
-    wait_for("the anchors", || {
-        bench.objects.get(TRUST)?;
-        (set(&certificates(&published(bench))) == want).then_some(())
-    });
-
-    let bundle = bench.fetch().unwrap();
-    signing.assert_has_signed(bundle.leaf());
-    assert_eq!(set(bundle.anchors()), want);
-}
-
-/// For a change that the published anchors do not show.
-fn await_import(bench: &SignerTestBench) {
-    let certificate = |path: &str| bench.objects.get(path).unwrap()["data"]["tls.crt"].clone();
-    wait_for("the import", || (certificate(SECRET) == certificate(&copy_path(SECRET))).then_some(()));
-}
-
-fn await_refusal(bench: &SignerTestBench, part: &str) -> String {
-    let refusal = wait_for(part, || {
-        let copy = bench.objects.get(&copy_path(SECRET))?;
-        let refusal = copy["metadata"]["annotations"]["kraftlet.dev/input-refused"].as_str()?;
-        refusal.contains(part).then(|| refusal.to_owned())
-    });
-    wait_for("the metric", || bench.metrics().contains("CaInputRefused").then_some(()));
-    refusal
-}
+use crate::support::signer_bench::TRUST;
 
 #[test]
 fn overwritten_ca_goes_through_the_stages() {
@@ -205,10 +128,13 @@ fn root_in_ca_crt_stays_trusted_until_the_annotation() {
 #[test]
 fn three_patches_of_0_4_0_take_effect_at_once() {
     let (bench, created) = start_with_signers_ca();
-    let own = issuer_below(&company_ca());
+    let root = company_ca();
+    let own = issuer_below(&root);
+    let roots = secret(SECRET, &[("client-roots.crt", &root.certificate)]);
     let patch = |keys: &[&str], trusted: &[&TestCa]| {
         bench.objects.edit(SECRET, |secret| {
             secret["metadata"]["annotations"].as_object_mut().unwrap().remove("kraftlet.dev/ca");
+            secret["data"]["client-roots.crt"] = roots["data"]["client-roots.crt"].clone();
             keys.iter().for_each(|key| secret["data"][key] = users_secret(SECRET, &own, trusted)["data"][key].clone());
         });
     };
@@ -312,5 +238,25 @@ fn users_present_secret_ends_the_wait_for_an_old_copy() {
     wait_until_lost(&bench, "prod.events", "CaLost");
 
     overwrite(&bench, &second, &[]);
+    expect(&bench, &second, &[&second]);
+}
+
+#[test]
+fn rebuilt_copy_retires_the_key_of_an_old_backup() {
+    let [first, second] = [company_ca(), company_ca()];
+    let mut bench = start_with(&first, &first);
+    let copy = copy_path(SECRET);
+    let backup = bench.objects.get(&copy).unwrap();
+    overwrite(&bench, &second, &[]);
+    complete_rotation(&bench, &copy);
+    expect(&bench, &second, &[&second]);
+
+    bench.kill_signers();
+    bench.objects.put(&copy, backup);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &second, &[&second]);
+
+    overwrite(&bench, &first, &[]);
+    await_refusal(&bench, "has been retired");
     expect(&bench, &second, &[&second]);
 }

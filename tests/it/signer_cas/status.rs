@@ -10,19 +10,20 @@ use serde_json::{Value, json};
 
 use crate::doctor_pods::dependencies::cluster_with_signer;
 use crate::signer_cas::tenant::{FIRST_ID, OTHER_ID, start_in_new_namespace};
-use crate::signer_cas::{SECRET, TestCa, secret};
+use crate::signer_cas::users_secret::{FLAGS, company_ca, expect, issued_by, issuer_below, self_signed, store_issuer};
+use crate::signer_cas::{SECRET, TestCa, certificates, publish, secret};
 use crate::support::aged_ca::aged_ca;
 use crate::support::installation::DAY;
 use crate::support::plugin::{PROXY_SCRIPT, run_plugin};
 use crate::support::signer_bench::{SignerTestBench, TRUST};
 use crate::support::wait::wait_for;
 
-fn status(bench: &SignerTestBench) -> PublishedCaStatus {
+pub(super) fn status(bench: &SignerTestBench) -> PublishedCaStatus {
     let data = bench.objects.get(TRUST).map(|trust| serde_json::from_value(trust["data"].clone()).unwrap());
     PublishedCaStatus::read(&data.unwrap_or_default(), "events")
 }
 
-fn finding(bench: &SignerTestBench, reason: &str) -> Value {
+pub(super) fn finding(bench: &SignerTestBench, reason: &str) -> Value {
     wait_for(reason, || status(bench).conditions.into_iter().find(|one| one.reason.as_str() == reason));
     let cluster = cluster_with_signer();
     cluster.objects.put(TRUST, bench.objects.get(TRUST).unwrap());
@@ -88,7 +89,8 @@ fn root_that_only_clients_get_is_reported_by_all() {
 fn policy_has_the_flags_of_the_installation() {
     let bench = SignerTestBench::start(&["--allowed-name=prod.events=a.test", "--max-client-lifetime=500d"]);
     bench.fetch().unwrap();
-    assert_eq!(status(&bench), PublishedCaStatus { leaves_end_within_days: Some(501), conditions: Vec::new() });
+    assert_eq!(status(&bench).leaves_end_within_days, Some(501));
+    assert_eq!(status(&bench).conditions, []);
     let cluster = cluster_with_signer();
     cluster.objects.put(TRUST, bench.objects.get(TRUST).unwrap());
     let (_, printed, _) = run_plugin(&cluster, PROXY_SCRIPT, "signer policy");
@@ -110,4 +112,45 @@ fn command_of_doctor_brings_back_a_ca_that_was_set_aside() {
     bench.objects.edit(SECRET, |secret| secret["metadata"]["annotations"]["kraftlet.dev/restore"] = json!(name));
     bench.log_line("CaRestored");
     assert_eq!(bench.fetch().unwrap().anchors(), first);
+}
+
+/// 0.4.0 has kept no record of the leaves of a user's CA.
+#[test]
+fn long_wait_shows_in_status_doctor_and_metrics() {
+    let root = self_signed(&aged_ca("root", 1, 3650));
+    let [first, second] = ["first", "second"].map(|name| issued_by(&root, &aged_ca(name, 1, 1825)));
+    let mut bench = SignerTestBench::without_signer();
+    publish(&bench, &first.certificate);
+    store_issuer(&bench, &first, &[&root]);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &first, &[&first]);
+
+    store_issuer(&bench, &second, &[&root]);
+    assert_eq!(wait_for("the metric", || days_until(&bench, "CaRotationUnfinished")), 365);
+    let cause = finding(&bench, "CaRotationUnfinished")["cause"].to_string();
+    assert!(cause.contains("because clients") && cause.contains("rotate-ca ends the wait"), "{cause}");
+
+    let cluster = cluster_with_signer();
+    cluster.objects.put(TRUST, bench.objects.get(TRUST).unwrap());
+    let json: Value = serde_json::from_str(&run_plugin(&cluster, PROXY_SCRIPT, "status -o json").1).unwrap();
+    let date = json["ca"]["nextSignsAt"].as_str().unwrap();
+    assert!(cause.contains(date), "{date} in {cause}");
+
+    let (_, table, _) = run_plugin(&cluster, PROXY_SCRIPT, "status");
+    for (ca, signs) in [(&first, "now".to_owned()), (&second, format!("from {date}"))] {
+        let row = format!("{}  {signs}", certificates(&ca.certificate)[0].fingerprint().short());
+        assert!(table.contains(&row), "{row} in {table}");
+    }
+}
+
+#[test]
+fn only_the_truststore_of_clients_has_issuer_and_root() {
+    let root = company_ca();
+    let issuer = issuer_below(&root);
+    let bench = SignerTestBench::start(FLAGS);
+    store_issuer(&bench, &issuer, &[&root]);
+
+    expect(&bench, &issuer, &[&issuer]);
+    let file = &bench.objects.get(TRUST).unwrap()["data"]["events.truststore.pem"];
+    assert_eq!(*file, issuer.certificate + &root.certificate);
 }

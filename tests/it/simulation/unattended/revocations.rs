@@ -42,7 +42,7 @@ pub(super) fn simulate_revocations(seed: u64, limit: fn(Option<Duration>) -> Opt
         }
         let client = clients.swap_remove(usize::try_from(random.between(0, 10)).unwrap());
         let leaves_end_within_days = signer::leaves_end_within_days(&source.issuer, DAY * max_days, now);
-        let published = PublishedCaStatus { leaves_end_within_days, conditions: Vec::new() };
+        let published = PublishedCaStatus { leaves_end_within_days, ..Default::default() };
         access.set_signer_cas(&source.issuer.anchors, limit(published.leaves_end_within()));
         let target = RevocationTarget::Subject(client.subject.clone());
         let changes = access.select(&target, &user, now).unwrap();

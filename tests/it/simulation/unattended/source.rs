@@ -70,7 +70,7 @@ impl SimulatedSource {
         let issuer = match plan {
             SourcePlan::Signer { .. } => created,
             SourcePlan::SignerWithRenewedCa => {
-                secret = state::first_copy("cas", &owner, &company_ca(90, 90, day(0)), day(0));
+                secret = state::first_copy("cas", &owner, &company_ca(90, 90, day(0)));
                 state::parse_ca_secret(&secret).unwrap()
             }
             SourcePlan::LocalCa => IssuingCa { replacement_state: None, ..created },
@@ -92,7 +92,7 @@ impl SimulatedSource {
         if matches!(self.plan, SourcePlan::SignerWithRenewedCa)
             && self.issuer.anchors.iter().all(|ca| ca.validity().remaining(now) <= 30 * DAY)
         {
-            self.store(state::import_ca(&self.secret, &company_ca(90, 90, now), now).unwrap().unwrap());
+            self.store(state::import_ca(&self.owner, &self.secret, &company_ca(90, 90, now), now).unwrap().unwrap());
         }
         while let Some(state) = self.issuer.replacement_state {
             let step = state::next_ca_step(&state, &self.schedule, now);

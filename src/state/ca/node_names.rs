@@ -1,0 +1,73 @@
+//! The names with which a user's CA is tried.
+//!
+//! The signer reads the settings of a cluster only for a pod's request, and a CA can arrive at any time. So its copy
+//! records the names.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{Cluster, certificate_names, node_specific_name};
+use crate::kubernetes::PodMetadata;
+use crate::pki::Host;
+use crate::state::ca::object::CaSecret;
+use crate::state::ca::owner::CaOwner;
+
+/// Host names, separated by spaces. It is empty if they are unknown.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeNames(String);
+
+const NODE_NAMES: &str = "kraftlet.dev/node-names";
+
+/// About twenty names. The signer keeps them in memory for each cluster.
+const MAX_BYTES: usize = 1024;
+
+impl NodeNames {
+    /// The names of the first node of each pool, in all certificates from the signer.
+    pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Self {
+        let mut hosts = BTreeSet::new();
+        for name in cluster.pools.iter().filter_map(|pool| pool.pods().next()) {
+            let pod =
+                PodMetadata { name, namespace: Some(namespace.to_owned()), ip: None, node_name: None, zone: None };
+            let Ok(node) = cluster.node(&pod) else { continue };
+            for certificate in cluster.certificates.values().filter(|one| one.is_from_signer()) {
+                match certificate_names(cluster, &node, certificate) {
+                    Ok(names) => hosts.extend(names),
+                    // A name depends on the address or the machine of the pod.
+                    Err(_) => hosts.extend(node_specific_name(cluster, &node, certificate)),
+                }
+            }
+        }
+
+        let mut text = String::new();
+        for name in hosts.iter().map(Host::to_string) {
+            if text.len() + name.len() < MAX_BYTES {
+                text.extend([name.as_str(), " "]);
+            }
+        }
+        Self(text.trim_end().to_owned())
+    }
+
+    pub(crate) fn recorded_in(copy: &CaSecret) -> Self {
+        Self(copy.metadata.annotations.get(NODE_NAMES).cloned().unwrap_or_default())
+    }
+
+    /// Unknown names replace no record.
+    pub(crate) fn record(&self, copy: &mut CaSecret) {
+        if !self.0.is_empty() {
+            copy.metadata.annotations.insert(NODE_NAMES.to_owned(), self.0.clone());
+        }
+    }
+
+    /// If the names are unknown, the name that the chart gives to the first node. A node's request corrects it.
+    pub(crate) fn or_usual(self, owner: &CaOwner) -> Self {
+        match owner {
+            CaOwner::Cluster { namespace, cluster } if self.0.is_empty() => {
+                Self(format!("{cluster}-0.{cluster}.{namespace}.svc.cluster.local"))
+            }
+            CaOwner::Cluster { .. } | CaOwner::Signer => self,
+        }
+    }
+
+    pub(super) fn hosts(&self) -> Vec<Host> {
+        self.0.split_whitespace().filter_map(|name| name.parse().ok()).collect()
+    }
+}

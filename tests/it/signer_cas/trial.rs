@@ -1,0 +1,171 @@
+//! The signer tries a user's CA before it signs with it. `java/ca-oracle` compares the trial with OpenSSL and Java.
+
+use kraftlet::state::{CaOwner, first_copy, parse_input};
+use rcgen::{BasicConstraints, GeneralSubtree, IsCa, NameConstraints};
+use serde_json::json;
+
+use crate::signer_cas::status::{finding, status};
+use crate::signer_cas::users_secret::{
+    FLAGS, await_refusal, await_signing, company_ca, expect, issued_by, issuer_below, overwrite, self_signed,
+    start_with, store_issuer, users_secret,
+};
+use crate::signer_cas::{SECRET, TestCa, annotate, assert_refused, complete_rotation, copy_path, end_stage, publish};
+use crate::support::aged_ca::aged_ca;
+use crate::support::signer_bench::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST};
+use crate::support::wait::wait_for;
+
+fn limited_to(domain: &str) -> TestCa {
+    let mut params = aged_ca("limited", 1, 89);
+    let permitted_subtrees = vec![GeneralSubtree::DnsName(domain.to_owned())];
+    params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+    self_signed(&params)
+}
+
+fn without_room_below(root: &TestCa) -> TestCa {
+    let mut params = aged_ca("issuing", 1, 89);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    issued_by(root, &params)
+}
+
+fn set_cluster_domain(bench: &SignerTestBench, domain: &str) {
+    let settings = format!("{SETTINGS}clusterDomain: {domain}\n");
+    bench.objects.edit(CONFIG_MAP, |config_map| config_map["data"]["cluster.yaml"] = json!(settings));
+}
+
+/// The signer starts with a CA that an earlier release has published without a trial.
+fn upgrade_with(ca: &TestCa, above: &[&TestCa]) -> SignerTestBench {
+    let mut bench = SignerTestBench::without_signer();
+    store_issuer(&bench, ca, above);
+    publish(&bench, &ca.certificate);
+    bench.start_signer("one", FLAGS);
+    bench
+}
+
+#[test]
+fn next_ca_that_fails_changes_nothing() {
+    let root = company_ca();
+    let first = issuer_below(&root);
+    let issuing = without_room_below(&root);
+    let limited = limited_to("example.com");
+    let bench = SignerTestBench::start(FLAGS);
+    store_issuer(&bench, &first, &[&root]);
+    expect(&bench, &first, &[&first]);
+    let stored = || {
+        let trust = bench.objects.get(TRUST).unwrap()["data"]["events.truststore.pem"].clone();
+        (bench.objects.get(&copy_path(SECRET)).unwrap()["data"].clone(), trust)
+    };
+    let before = stored();
+
+    for (ca, above, cause) in [
+        (&limited, vec![], "cannot sign for the nodes"),
+        (&issuer_below(&issuing), vec![&issuing, &root], "pathlen:0"),
+        (&issuer_below(&limited), vec![&limited], "do not allow the DNS name \"kafka-0."),
+        (&issuer_below(&root), vec![], "the certificate of CN=company is missing"),
+        (&issuer_below(&company_ca()), vec![&root], "is not by the key of"),
+        (&first, vec![], "the certificate of CN=company is missing"),
+    ] {
+        store_issuer(&bench, ca, &above);
+        await_refusal(&bench, cause);
+        assert_eq!(stored(), before, "{cause}");
+    }
+    expect(&bench, &first, &[&first]);
+}
+
+#[test]
+fn first_ca_is_tried_with_the_names_of_the_settings() {
+    let bench = SignerTestBench::start(FLAGS);
+    set_cluster_domain(&bench, "corp.example");
+    overwrite(&bench, &limited_to("example.com"), &[]);
+    let refusal = assert_refused(&bench, "ChainNotVerified");
+    assert!(refusal.contains("name constraints") && refusal.contains("corp.example"), "{refusal}");
+    assert_eq!([TRUST, &copy_path(SECRET)].map(|path| bench.objects.get(path)), [None, None]);
+
+    let fitting = limited_to("corp.example");
+    overwrite(&bench, &fitting, &[]);
+    expect(&bench, &fitting, &[&fitting]);
+}
+
+#[test]
+fn next_ca_is_tried_again_before_it_signs() {
+    let [first, second, third] = [company_ca(), limited_to("cluster.local"), company_ca()];
+    let mut bench = start_with(&first, &first);
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &first, &[&first, &second]);
+    set_cluster_domain(&bench, "corp.example");
+    bench.fetch().unwrap();
+
+    // The next leader has only the recorded names.
+    bench.kill_signers();
+    annotate(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since", "2000-01-01T00:00:00Z");
+    bench.start_signer("one", FLAGS);
+    await_refusal(&bench, "name constraints");
+    expect(&bench, &first, &[&first, &second]);
+    assert_eq!(status(&bench).succession.unwrap().next_signs_at, None);
+
+    overwrite(&bench, &third, &[]);
+    expect(&bench, &first, &[&first, &third]);
+}
+
+#[test]
+fn successor_of_a_ca_that_cannot_sign_does_not_wait() {
+    let [broken, good] = [limited_to("example.com"), company_ca()];
+    let mut bench = SignerTestBench::without_signer();
+    let owner = CaOwner::from_secret_name("prod.events").unwrap();
+    let input = parse_input(&owner, &serde_json::from_value(users_secret(SECRET, &broken, &[])).unwrap()).unwrap();
+    bench.objects.put(&copy_path(SECRET), json!(first_copy("cas", &owner, &input)));
+    annotate(&bench, &copy_path(SECRET), "kraftlet.dev/leaves-until", "2100-01-01T00:00:00Z");
+    overwrite(&bench, &broken, &[]);
+    publish(&bench, &broken.certificate);
+
+    bench.start_signer("one", FLAGS);
+    assert_refused(&bench, "ChainNotVerified");
+    let is_reported = || status(&bench).conditions.iter().any(|one| one.reason.as_str() == "CaCertificateInvalid");
+    wait_for("the condition", || is_reported().then_some(()));
+
+    overwrite(&bench, &good, &[]);
+    expect(&bench, &good, &[&broken, &good]);
+}
+
+#[test]
+fn ca_that_clients_cannot_verify_keeps_signing() {
+    let root = company_ca();
+    let issuing = without_room_below(&root);
+    let [first, second] = [issuer_below(&issuing), issuer_below(&root)];
+    let bench = upgrade_with(&first, &[&issuing, &root]);
+    expect(&bench, &first, &[&first]);
+    assert!(finding(&bench, "ChainNotVerified")["cause"].to_string().contains("pathlen:0"));
+
+    store_issuer(&bench, &second, &[&root]);
+    expect(&bench, &first, &[&first, &second]);
+    store_issuer(&bench, &first, &[&issuing, &root]);
+    expect(&bench, &first, &[&first]);
+}
+
+#[test]
+fn cluster_that_runs_without_a_root_can_renew_its_ca() {
+    let root = company_ca();
+    let [first, second] = [issuer_below(&root), issuer_below(&root)];
+    let bench = upgrade_with(&first, &[]);
+    expect(&bench, &first, &[&first]);
+
+    store_issuer(&bench, &second, &[]);
+    complete_rotation(&bench, &copy_path(SECRET));
+    expect(&bench, &second, &[&second]);
+    assert!(finding(&bench, "ChainNotVerified")["cause"].to_string().contains("is missing"));
+}
+
+#[test]
+fn ca_is_waited_for_only_if_leaves_exist() {
+    let [unused, first, second, third] = [(); 4].map(|()| company_ca());
+    let bench = SignerTestBench::start(FLAGS);
+    overwrite(&bench, &unused, &[]);
+    await_signing(&bench, &unused);
+    overwrite(&bench, &first, &[]);
+    expect(&bench, &first, &[&unused, &first]);
+
+    // The second CA signs nothing either, but the node has a leaf of the first, and does not trust the third yet.
+    overwrite(&bench, &second, &[]);
+    end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
+    overwrite(&bench, &third, &[]);
+    expect(&bench, &second, &[&unused, &first, &second, &third]);
+}

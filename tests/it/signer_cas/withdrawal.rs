@@ -1,0 +1,54 @@
+//! The owner of a CA deletes its key.
+
+use crate::signer_cas::loss::{lose_ca, order};
+use crate::signer_cas::users_secret::{await_refusal, company_ca, expect, overwrite, start_with};
+use crate::signer_cas::{
+    SECRET, annotate, assert_refused, copy_path, end_stage, published, wait_until_lost, wait_until_none_is_lost,
+};
+
+#[test]
+fn key_that_is_deleted_everywhere_does_not_return() {
+    let [first, second] = [company_ca(), company_ca()];
+    let bench = start_with(&first, &first);
+    lose_ca(&bench);
+    bench.objects.remove(&copy_path(SECRET));
+
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &second, &[&second]);
+
+    overwrite(&bench, &first, &[]);
+    await_refusal(&bench, "has been retired");
+}
+
+#[test]
+fn order_removes_the_users_key_from_the_copy() {
+    let first = company_ca();
+    let bench = start_with(&first, &first);
+    lose_ca(&bench);
+    bench.objects.put(SECRET, order(SECRET, &published(&bench)));
+    let ordered = bench.fetch().unwrap();
+    assert!(bench.objects.get(&copy_path(SECRET)).unwrap()["data"]["tls.key"].is_null());
+
+    overwrite(&bench, &first, &[]);
+    await_refusal(&bench, "has been retired");
+    assert_eq!(bench.fetch().unwrap().anchors(), ordered.anchors());
+}
+
+#[test]
+fn copy_without_its_input_signs_only_for_rotate_ca() {
+    let [first, second] = [company_ca(), company_ca()];
+    let bench = start_with(&first, &first);
+    let copy = copy_path(SECRET);
+    overwrite(&bench, &second, &[]);
+    end_stage(&bench, &copy, "kraftlet.dev/next-trusted-since");
+    lose_ca(&bench);
+
+    annotate(&bench, &copy, "kraftlet.dev/completing-until", "2100-01-01T00:00:00Z");
+    wait_until_none_is_lost(&bench);
+    end_stage(&bench, &copy, "kraftlet.dev/old-until");
+    expect(&bench, &second, &[&second]);
+
+    annotate(&bench, &copy, "kraftlet.dev/completing-until", "2000-01-01T00:00:00Z");
+    wait_until_lost(&bench, "prod.events", "CaLost");
+    assert_refused(&bench, "CaLost");
+}
