@@ -179,6 +179,12 @@ fn own_ca_is_checked_before_anything_changes() {
     proxied.objects.edit(TRUST, |trust| trust["data"]["events.ca-revision"] = json!("1.0.."));
     check("", 2, "Secret cas/own does not exist");
 
+    let (_, issuer) = root_and_issuer();
+    let data = json!({"tls.crt": BASE64_STANDARD.encode(issuer.pem()), "tls.key": BASE64_STANDARD.encode(issuer.key().serialize_pem())});
+    let metadata = json!({"name": "own", "labels": {"kraftlet.dev/component": "signer-ca"}});
+    proxied.objects.put(&SECRET.replace("prod.events", "own"), json!({"metadata": metadata, "data": data}));
+    check(" --dry-run", 2, "the certificate of CN=root is missing");
+
     proxied.objects.put(&SECRET.replace("prod.events", "own"), cluster_of_signer().objects.get(SECRET).unwrap());
     check("", 2, "`kubectl annotate secret prod.events -n cas --overwrite kraftlet.dev/allowed-names=events-node`");
 

@@ -9,19 +9,21 @@ use clap::Args;
 use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, error_chain};
+use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::on_call::{parse_timeout, span};
 use crate::operations::access::{QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
 use crate::operations::rotation::actions::RotationActor;
 use crate::operations::rotation::observer::{ObservedRotation, RotationObserver};
-use crate::operations::rotation::stage::{RotationAction, RotationOverrides, RotationStage, RotationStep, next_step};
+use crate::operations::rotation::stage::{
+    ALL_CLIENTS, RotationAction, RotationOverrides, RotationStage, RotationStep, next_step,
+};
 use crate::pki::Fingerprint;
 use crate::program::{CommandError, Exit};
 use crate::session::{
     ClusterArgs, ClusterSession, CommandAccess, CommandProgress, OrdersPortArgs, StepError, with_cluster,
 };
 use crate::state;
-use crate::state::{CaOrigin, INPUT, KEY_KEPT, RecordPlace};
+use crate::state::{COMPLETING_UNTIL, CaOrigin, INPUT, KEY_KEPT, RecordPlace};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -133,6 +135,15 @@ impl Rotation<'_> {
         let observed = self.observe().await?;
         let observation = &observed.observation;
         let step = self.plan(&observed, false);
+        if self.args.to.is_none() {
+            self.check_input(step.stage, &observed)?;
+        }
+        if let Err(defect) =
+            state::try_ca(&observed.issuer, &self.observer.secrets.node_names, self.session.now().await)
+        {
+            self.progress
+                .print(&format!("the current CA fails its trial: {}", error_chain(&ReportedError::from(defect))));
+        }
         self.print_earlier_rotation(step.stage, &observed);
         self.progress.print(&step.stage.to_string());
         match (&self.args.to, step.stage) {
@@ -171,6 +182,8 @@ impl Rotation<'_> {
         let mut acted_at = Instant::now();
         loop {
             let step = self.plan(&observed, acted_at.elapsed() < SIDECAR_WAIT);
+            self.check_input(stage.max(step.stage), &observed)?;
+            self.keep_copy_signing(step.stage, &observed).await?;
             if step.stage == RotationStage::Idle && stage != RotationStage::Idle && step.holds.is_empty() {
                 self.record_revision(&observed).await;
                 self.check_key_is_replaced(&observed)?;
@@ -218,6 +231,38 @@ impl Rotation<'_> {
 
     async fn observe(&self) -> Result<ObservedRotation, CommandError> {
         self.progress.retry_until("observing", async || self.observer.observe().await).await
+    }
+
+    /// After a leak, the stored rotation must not depend on the user's Secret. Otherwise its owner corrects that first.
+    fn check_input(&self, stage: RotationStage, observed: &ObservedRotation) -> Result<(), CommandError> {
+        let Some(error) = observed.input_error.clone() else { return Ok(()) };
+        if stage == RotationStage::Idle {
+            return Err(error.into());
+        }
+        if self.args.lock_out.iter().any(|name| name == ALL_CLIENTS) {
+            return Ok(());
+        }
+        let note = "Correct that Secret. After a leak, --lock-out all completes the stored rotation without it.";
+        Err(CommandError::from(error).with_notes(vec![note.to_owned()]))
+    }
+
+    /// The signer stops if the Secret with the cluster's name is deleted, but the nodes need it to leave the old CA.
+    async fn keep_copy_signing(&self, stage: RotationStage, observed: &ObservedRotation) -> Result<(), CommandError> {
+        let secrets = &self.observer.secrets;
+        let copy = &observed.secret;
+        let is_deleted = observed.input_error.as_ref().is_some_and(|error| error.reason() == Reason::CaSecretMissing);
+        if !is_deleted || copy.metadata.name != secrets.owner.copy_name() {
+            return Ok(());
+        }
+
+        let now = self.session.now().await;
+        let is_needed = stage != RotationStage::Idle;
+        let is_set = state::time_annotation(copy, COMPLETING_UNTIL, None) > Some(now);
+        if is_needed == is_set {
+            return Ok(());
+        }
+        let until = is_needed.then(|| now + self.args.timeout);
+        secrets.set_completing(copy, until).await.map_err(|error| self.progress.api_failure(&error))
     }
 
     /// A tool may have renewed the CA with its key, or may have put the former CA back.
@@ -268,7 +313,14 @@ impl Rotation<'_> {
     /// After stage 1, the CA that signs is already the new one of that rotation.
     fn print_earlier_rotation(&self, stage: RotationStage, observed: &ObservedRotation) {
         if let Some(input) = observed.secret.metadata.annotations.get(INPUT) {
-            if stage != RotationStage::Idle {
+            if stage != RotationStage::Idle && observed.input_error.is_some() {
+                let next = state::next_certificate(&observed.secret);
+                let last = next.as_ref().unwrap_or(observed.issuer.ca.certificate()).fingerprint().short();
+                self.progress.print(&format!(
+                    "Secret {input} cannot be used, and the stored rotation ends with the CA {last}; if that key has \
+                     leaked, store a new one"
+                ));
+            } else if stage != RotationStage::Idle {
                 self.progress.print(&format!(
                     "the rotation ends with the CA in Secret {input}; if that key has leaked, replace it"
                 ));
@@ -299,6 +351,10 @@ impl Rotation<'_> {
             format!("the CA is now {subject}; back it up")
         };
         self.progress.print(&result);
+        if observed.input_error.is_some() {
+            self.progress
+                .print("your Secret still cannot be used; put this CA or a new one there: docs/how-to/own-ca.md");
+        }
         if let Some(note) = further_trust(observed) {
             self.progress.print(&note);
         }

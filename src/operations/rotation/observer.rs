@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
@@ -13,7 +13,7 @@ use crate::kubernetes::TRUST_CONFIG_MAP;
 use crate::on_call::AgentResponse;
 use crate::operations::access;
 use crate::operations::access::RotationHold;
-use crate::operations::rotation::secrets::CaSecrets;
+use crate::operations::rotation::secrets::{CaSecrets, StoredRotation};
 use crate::operations::rotation::signer_order::CaGenerations;
 use crate::operations::rotation::stage::{NodeStore, RotationObservation};
 use crate::pki;
@@ -37,6 +37,8 @@ pub(crate) struct ObservedRotation {
     pub observation: RotationObservation,
     pub secret: CaSecret,
     pub issuer: IssuingCa,
+    /// Why the signer does not follow the user's Secret.
+    pub input_error: Option<ReportedError>,
     /// As the signer has published it.
     pub revision: Option<String>,
     pub pods: Vec<ClusterPod>,
@@ -55,13 +57,13 @@ impl<'a> RotationObserver<'a> {
         if !used_certificates(&settings).any(CertificateConfig::is_from_signer) {
             return Err(other_source_refusal(&settings, &session.flags));
         }
-        Ok(Self { session, secrets: CaSecrets::new(session).await?, settings, orders_port, quiet_period })
+        Ok(Self { session, secrets: CaSecrets::new(session, &settings).await?, settings, orders_port, quiet_period })
     }
 
     /// The Secret is read first. What nodes and clients report afterwards is then at least as new.
     pub(crate) async fn observe(&self) -> Result<ObservedRotation, StepError> {
         let session = self.session;
-        let (secret, issuer) = self.secrets.read().await?;
+        let StoredRotation { secret, issuer, input_error } = self.secrets.read().await?;
         let cas =
             CaGenerations::of(&self.secrets.owner, &secret, &issuer).ok_or_else(|| untrusted_ca_refusal(&secret))?;
         let mut data = session.config_map(TRUST_CONFIG_MAP).await?.data;
@@ -95,7 +97,7 @@ impl<'a> RotationObserver<'a> {
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
             clients: clients.await?,
         };
-        Ok(ObservedRotation { observation, secret, issuer, revision, pods, keep_connections })
+        Ok(ObservedRotation { observation, secret, issuer, input_error, revision, pods, keep_connections })
     }
 }
 

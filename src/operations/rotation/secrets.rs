@@ -3,7 +3,7 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -12,28 +12,37 @@ use crate::base::reporting::ShellQuoted;
 use crate::base::{Reason, ReportedError};
 use crate::cluster::Cluster;
 use crate::kubernetes::{ApiResource, ApiResult, policy_key};
-use crate::program::{CommandError, Exit};
+use crate::program::{CommandError, Exit, whole_time};
 use crate::session::{ClusterSession, StepError};
-use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, INPUT, IssuingCa, SecretWriter};
+use crate::state::{ALLOWED_NAMES, COMPLETING_UNTIL, CaOwner, CaSecret, INPUT, IssuingCa, NodeNames, SecretWriter};
 use crate::{session, state};
 
 pub(crate) struct CaSecrets<'a> {
     session: &'a ClusterSession,
     pub owner: CaOwner,
     namespace: String,
+    pub node_names: NodeNames,
+}
+
+/// The Secret with the stages, and its CA.
+pub(crate) struct StoredRotation {
+    pub secret: CaSecret,
+    pub issuer: IssuingCa,
+    /// Why the signer does not follow the user's Secret.
+    pub input_error: Option<ReportedError>,
 }
 
 /// A signer that runs imports within these, which is not worth a line.
 const IMPORT_PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
 impl<'a> CaSecrets<'a> {
-    pub(crate) async fn new(session: &'a ClusterSession) -> Result<Self, CommandError> {
+    pub(crate) async fn new(session: &'a ClusterSession, settings: &Cluster) -> Result<Self, CommandError> {
         let (namespace, owner) = session::ca_place(session).await?;
-        Ok(Self { session, owner, namespace })
+        Ok(Self { session, owner, namespace, node_names: NodeNames::of_settings(settings, session.api.namespace()) })
     }
 
     /// The Secret with the stages, as soon as the signer has imported what a user's Secret has.
-    pub(crate) async fn read(&self) -> Result<(CaSecret, IssuingCa), StepError> {
+    pub(crate) async fn read(&self) -> Result<StoredRotation, StepError> {
         for pause in IMPORT_PAUSES_MS {
             match self.read_once().await {
                 Err(StepError::NotYet(_)) => sleep(Duration::from_millis(pause)).await,
@@ -43,32 +52,46 @@ impl<'a> CaSecrets<'a> {
         self.read_once().await
     }
 
-    async fn read_once(&self) -> Result<(CaSecret, IssuingCa), StepError> {
-        let secret = self.signers_secret().await?;
+    async fn read_once(&self) -> Result<StoredRotation, StepError> {
+        let mut secret = self.signers_secret().await?;
         let issuer = state::parse_ca_secret(&secret).map_err(failed)?;
+        self.node_names.record(&mut secret);
+        let Some(name) = secret.metadata.annotations.get(INPUT) else {
+            return Ok(StoredRotation { secret, issuer, input_error: None });
+        };
 
-        if let Some(name) = secret.metadata.annotations.get(INPUT)
-            && self.import(&secret, name).await?.is_some()
-        {
+        let imported = self.import(&secret, name).await?;
+        if let Ok(Some(_)) = imported {
             self.check_signer_imports().await?;
             let unread =
                 format!("the signer has not imported Secret {name}; kubectl kraftlet check shows whether it runs");
             return Err(issuer.input_refusal.unwrap_or(unread).into());
         }
-        Ok((secret, issuer))
+
+        let tried = state::try_stored_next(&self.owner, &secret, &issuer, self.session.now().await);
+        tried.map_err(|error| {
+            failed(error.context(format!("the next CA is refused; put another one into Secret {name}")))
+        })?;
+        Ok(StoredRotation { secret, issuer, input_error: imported.err() })
+    }
+
+    /// Lets a copy sign until this time although the user's Secret is deleted. `None` ends that.
+    pub(crate) async fn set_completing(&self, copy: &CaSecret, until: Option<SystemTime>) -> ApiResult<()> {
+        self.patch(copy, &json!({"metadata": {"annotations": {COMPLETING_UNTIL: until.map(whole_time)}}})).await
     }
 
     /// Refuses a Secret that the signer would not import, or with which it would refuse a pod.
     pub(crate) async fn check_input(&self, name: &str, settings: &Cluster) -> Result<CaSecret, StepError> {
         self.check_signer_imports().await?;
-        let secret = self.signers_secret().await?;
+        let mut secret = self.signers_secret().await?;
         if secret.metadata.name == self.owner.copy_name() {
             let message =
                 format!("Secret {} is yours; put the next CA there, and run the command without --to", self.owner);
             return Err(refusal(Reason::CaNotManaged, message));
         }
 
-        self.import(&secret, name).await?;
+        self.node_names.record(&mut secret);
+        self.import(&secret, name).await?.map_err(failed)?;
         self.check_subjects(&secret, settings).await?;
         Ok(secret)
     }
@@ -83,7 +106,11 @@ impl<'a> CaSecrets<'a> {
     }
 
     async fn signers_secret(&self) -> Result<CaSecret, StepError> {
-        let named = self.get(&self.owner.to_string(), "restore it: docs/how-to/back-up-and-restore.md").await?;
+        let name = self.owner.to_string();
+        let Some(named) = self.find(&name).await? else {
+            let copy = self.find(&self.owner.copy_name()).await?.filter(|copy| copy.data.contains_key("tls.key"));
+            return copy.ok_or_else(|| failed(self.missing(&name, "restore it: docs/how-to/back-up-and-restore.md")));
+        };
         let writer = SecretWriter::of(&named);
         if writer == SecretWriter::Signer {
             return Ok(named);
@@ -94,18 +121,23 @@ impl<'a> CaSecrets<'a> {
             None if writer == SecretWriter::Unclear => Ok(named),
             None => {
                 self.check_signer_imports().await?;
-                state::parse_input(&self.owner, &named).map_err(failed)?;
+                let input = state::parse_input(&self.owner, &named).map_err(failed)?;
+                state::try_ca(&input, &self.node_names, self.session.now().await)
+                    .map_err(|defect| failed(defect.into()))?;
                 Err(format!("the signer has not imported Secret {}", self.owner).into())
             }
         }
     }
 
     /// What the signer makes of the user's Secret `name`; `None` if it has imported it.
-    async fn import(&self, secret: &CaSecret, name: &str) -> Result<Option<CaSecret>, StepError> {
-        let input = self.get(name, "want your CA there: docs/how-to/own-ca.md").await?;
-        let input = state::parse_input(&self.owner, &input).map_err(failed)?;
-        let imported = state::import_ca(&self.owner, secret, &input, self.session.now().await);
-        imported.map_err(|error| failed(error.context(format!("the signer refuses Secret {name}"))))
+    async fn import(&self, secret: &CaSecret, name: &str) -> ApiResult<Result<Option<CaSecret>, ReportedError>> {
+        let Some(input) = self.find(name).await? else {
+            return Ok(Err(self.missing(name, "want your CA there: docs/how-to/own-ca.md")));
+        };
+        let now = self.session.now().await;
+        let imported = state::parse_input(&self.owner, &input)
+            .and_then(|input| state::import_ca(&self.owner, secret, &input, now));
+        Ok(imported.map_err(|error| error.context(format!("the signer refuses Secret {name}"))))
     }
 
     /// The tenant chooses these subjects, and a user's CA may be trusted elsewhere. So a person has to allow them.
@@ -147,9 +179,11 @@ impl<'a> CaSecrets<'a> {
         Ok(session::published_data(self.session).await.map_err(StepError::Failed)?.remove(key))
     }
 
-    async fn get(&self, name: &str, advice: &str) -> Result<CaSecret, StepError> {
-        let message = format!("Secret {}/{name} does not exist; {advice}", self.namespace);
-        self.find(name).await?.ok_or_else(|| refusal(Reason::CaSecretMissing, message))
+    fn missing(&self, name: &str, advice: &str) -> ReportedError {
+        ReportedError::new(
+            Reason::CaSecretMissing,
+            format!("Secret {}/{name} does not exist; {advice}", self.namespace),
+        )
     }
 
     async fn find(&self, name: &str) -> ApiResult<Option<CaSecret>> {

@@ -104,7 +104,7 @@ pub(crate) struct RotationStep {
 }
 
 /// In [`RotationOverrides::locked_out`], it stands for every client.
-const ALL_CLIENTS: &str = "all";
+pub(crate) const ALL_CLIENTS: &str = "all";
 
 pub(crate) fn next_step(observed: &RotationObservation, overrides: &RotationOverrides) -> RotationStep {
     let mut planner = StagePlanner { observed, overrides, actions: Vec::new(), holds: observed.unknown_nodes.clone() };
