@@ -24,6 +24,7 @@ pub(crate) mod certificates;
 pub(crate) mod changed_ca;
 pub(crate) mod certificate_oracle;
 pub(crate) mod crl_oracle;
+pub(crate) mod ca_oracle;
 pub(crate) mod old_clients;
 pub(crate) mod expired_leaf;
 pub(crate) mod dockerfile;
@@ -123,6 +124,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         changed_ca::cases(),
         certificate_oracle::cases(),
         crl_oracle::cases(),
+        ca_oracle::cases(),
         old_clients::cases(),
         formation::cases(),
         golden_files::cases(),
