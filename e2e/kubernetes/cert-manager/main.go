@@ -23,6 +23,7 @@ import (
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/requestmanager"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/revisionmanager"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/trigger"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/clusterissuers"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/issuers"
 	_ "github.com/cert-manager/cert-manager/pkg/issuer/ca"
 	_ "github.com/cert-manager/cert-manager/pkg/issuer/selfsigned"
@@ -43,7 +44,10 @@ func main() {
 }
 
 func run(ctx context.Context, kubeconfig string, names []string) error {
-	factory, err := controller.NewContextFactory(ctx, controller.ContextOptions{Kubeconfig: kubeconfig})
+	options := controller.ContextOptions{Kubeconfig: kubeconfig}
+	// The Secrets of ClusterIssuers are there, as with cert-manager's chart.
+	options.ClusterResourceNamespace = "cert-manager"
+	factory, err := controller.NewContextFactory(ctx, options)
 	if err != nil {
 		return err
 	}

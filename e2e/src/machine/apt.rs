@@ -20,6 +20,7 @@ pub const OPENSSL: SystemProgram = program(&["openssl"], &["openssl"]);
 pub const GIT: SystemProgram = program(&["git"], &["git"]);
 pub const STRACE: SystemProgram = program(&["strace"], &["strace"]);
 pub const SHELLCHECK: SystemProgram = program(&["shellcheck"], &["shellcheck"]);
+pub const JQ: SystemProgram = program(&["jq"], &["jq"]);
 pub const KCAT: SystemProgram = program(&["kcat"], &["kcat"]);
 pub const TINYPROXY: SystemProgram = program(&["tinyproxy"], &["tinyproxy-bin"]);
 pub const PIP: SystemProgram = program(&["pip3"], &["python3-pip"]);

@@ -8,8 +8,9 @@ metadata:
 spec:
   isCA: true
   commonName: CA of kafka.events
-  # Your company's issuer. It must permit a CA below it.
-  issuerRef: {name: company}
+  # Your company's issuer. It must permit a CA below it, and return the chain up to the root. An Issuer would need its
+  # key or token in this namespace, where the signer can read every Secret.
+  issuerRef: {kind: ClusterIssuer, name: company}
   # The namespace and the name of the Kafka cluster.
   secretName: kafka.events
   secretTemplate:

@@ -9,6 +9,7 @@ use kraftlet::state::CaOwner;
 use crate::cases::kubernetes::cert_manager::{
     CertManagerPrograms, SECRET, create_node_certificate, renew_certificate, renew_certificate_in,
 };
+use crate::cases::kubernetes::company_ca;
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::cases::kubernetes::repairs::{expect_record, write_record};
 use crate::kubernetes::chart::NODE_SECRET;
@@ -24,12 +25,9 @@ const CA: &str = "company-ca";
 pub(super) fn of_signer(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let _cert_manager = CertManagerPrograms::install(kafka)?.start_all(kafka)?;
     let name = format!("{}.events", kafka.namespace);
-    let example = include_str!("../../../../manifests/examples/company-ca/certificate.yaml");
-    let example = example.replace("kafka.events", &name).replace("kafka.shop", &format!("{}.load", kafka.namespace));
-    let issuer = "{apiVersion: cert-manager.io/v1, kind: Issuer, metadata: {name: company}, spec: {selfSigned: {}}}";
     let reader = |kafka: &KafkaPods<'_>, script: &str| PageReader::new(kafka)?.run(script, "");
-    reader(kafka, &format!("kubectl apply -n kraftlet-ca -f - <<'END'\n{example}---\n{issuer}\nEND\n"))?;
-    reader(kafka, "kubectl wait -n kraftlet-ca certificates --all --for=condition=Ready --timeout=5m\n")?;
+    company_ca::create_issuer(kafka)?;
+    company_ca::apply_certificate(kafka)?;
     kafka.install_chart(&[&kafka.values_for_application()])?;
     kafka.start_load("load")?;
 

@@ -14,6 +14,7 @@ use crate::repository;
 /// The controllers that issue approved requests and Certificates.
 const ISSUING_CONTROLLERS: &[&str] = &[
     "issuers",
+    "clusterissuers",
     "certificaterequests-issuer-ca",
     "certificaterequests-issuer-selfsigned",
     "certificaterequests-issuer-vault",

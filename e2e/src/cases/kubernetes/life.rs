@@ -3,7 +3,6 @@
 //!
 //! The volumes are folders that outlive their claims, in place of snapshots. A stand-in reports their growth.
 
-use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -92,7 +91,7 @@ fn write_and_revoke(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     reader.run(issue, "")?;
     let create_topic = "/run/kraftlet/kafka topics --create --topic orders --partitions 2 --replication-factor 3";
     kafka.in_kafka("events-0", create_topic)?;
-    publish_addresses(kafka, reader)?;
+    reader.publish_addresses()?;
     reader.run("cd thief; seq 1000 | kcat -F librdkafka.conf -X enable.idempotence=true -P -t orders\n", "")?;
     reader.run("kubectl kraftlet revoke --file thief/tls.crt\n", "")
 }
@@ -227,7 +226,7 @@ fn expect_clean_stop(kafka: &KafkaPods<'_>, name: &str, step: impl FnOnce() -> R
 
 /// Both clients have the files that they got at the beginning.
 fn expect_records(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    publish_addresses(kafka, reader)?;
+    reader.publish_addresses()?;
     let read = "cd shop; timeout 30 kcat -F librdkafka.conf -C -t orders -e | sort -n | cmp - <(seq 1000)\n";
     kafka.context.eventually("a client reads every record", || reader.run(read, ""))?;
     for pod in &kafka.pods {
@@ -240,16 +239,6 @@ fn expect_records(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
         kafka.context.verify_that(&format!("{pod} refuses the revoked client"), refused)?;
     }
     Ok(())
-}
-
-/// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
-fn publish_addresses(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    let service = kafka.field("service", "events-bootstrap", "{.spec.clusterIP}")?;
-    let mut hosts = format!("127.0.0.1 localhost\n{service} events-bootstrap.{NAMESPACE}.svc.cluster.local\n");
-    for pod in &kafka.pods {
-        writeln!(hosts, "{} {pod}.events.{NAMESPACE}.svc.cluster.local", kafka.field("pod", pod, "{.status.podIP}")?)?;
-    }
-    Ok(fs::write(reader.folder.join("hosts"), hosts)?)
 }
 
 /// The cluster id and the CA.

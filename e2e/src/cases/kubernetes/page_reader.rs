@@ -6,6 +6,7 @@
 //! | `text` | The commands before it must print these lines in this order. `...` stands for any text |
 //! | `yaml` | Its keys replace those in the settings of the cluster `events` |
 
+use std::fmt::Write;
 use std::fs;
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -113,6 +114,22 @@ impl<'a> PageReader<'a> {
         let is_printed = Regex::new(&format!(r"\b{lines}"))?.is_match(&output);
         ensure!(want.is_empty() || is_printed, "want these lines:\n{want}found:\n{output}");
         Ok(())
+    }
+
+    /// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
+    pub(super) fn publish_addresses(&self) -> Result<()> {
+        let kafka = self.kafka;
+        let namespace = &kafka.namespace;
+        let service = kafka.field("service", "events-bootstrap", "{.spec.clusterIP}")?;
+        let mut hosts = format!("127.0.0.1 localhost\n{service} events-bootstrap.{namespace}.svc.cluster.local\n");
+        for pod in &kafka.pods {
+            writeln!(
+                hosts,
+                "{} {pod}.events.{namespace}.svc.cluster.local",
+                kafka.field("pod", pod, "{.status.podIP}")?
+            )?;
+        }
+        Ok(fs::write(self.folder.join("hosts"), hosts)?)
     }
 
     /// `keys` has one key of the top level.

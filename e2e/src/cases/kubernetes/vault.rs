@@ -21,7 +21,7 @@ const POD: &str = "events-0";
 const EXTERNAL_NAME: &str = "events-0.kafka.example.com";
 
 /// The root token of the server, which listens on the loopback address of the test cluster's network namespace.
-const TOKEN: &str = "test";
+pub(super) const TOKEN: &str = "test";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let vault = VaultServer::start(kafka)?;
@@ -130,13 +130,13 @@ fn in_kafka(kafka: &KafkaPods<'_>, script: &str) -> Result<String> {
 }
 
 /// Vault in its dev mode, with a root CA at the path `pki`.
-struct VaultServer {
+pub(super) struct VaultServer {
     program: PathBuf,
     _process: ChildProcess,
 }
 
 impl VaultServer {
-    fn start(kafka: &KafkaPods<'_>) -> Result<Self> {
+    pub(super) fn start(kafka: &KafkaPods<'_>) -> Result<Self> {
         let program = VAULT.find(&kafka.context.testbed.cache).context("Vault is not installed")?.join("bin/vault");
         let mut command = kafka.cluster.node.in_network(&program);
         command.args(["server", "-dev", "-dev-no-store-token", &format!("-dev-root-token-id={TOKEN}")]);

@@ -64,7 +64,7 @@ fn change_to_own_ca(reader: &PageReader<'_>) -> Result<()> {
 
 /// The nodes take the renewed certificate, and its clients stay.
 fn refuse_same_key_after_leak(reader: &PageReader<'_>) -> Result<()> {
-    reader.run("openssl req -x509 -key issuer.key -subj '/CN=Example Kafka' -days 2000 -CA root.crt -CAkey root.key -out issuer.crt\n", "")?;
+    reader.run("openssl req -x509 -key issuer.key -subj '/DC=com/DC=example/CN=Example Kafka' -days 2000 -CA root.crt -CAkey root.key -out issuer.crt\n", "")?;
     reader.follow("how-to/own-ca.md#1. Store the CA")?;
     reader.run("! kubectl kraftlet rotate-ca --lock-out all --timeout 2m\n", "a new key there")?;
     expect_record(reader)

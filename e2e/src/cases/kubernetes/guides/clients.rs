@@ -33,7 +33,7 @@ END
 const CONSUME_WITH_PASSWORD: &str = r#"
 password=$(kubectl get secret reports -o go-template='{{.data.password | base64decode}}')
 kubectl exec -i events-0 -c kafka -- bash -e <<END
-echo '$(kubectl get configmap kraftlet-trust -o jsonpath='{.data.events\.crt}')' > /tmp/ca.crt
+echo '$(kubectl get configmap kraftlet-trust -o jsonpath='{.data.events\.truststore\.pem}')' > /tmp/ca.crt
 echo 'security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.location=/tmp/ca.crt
