@@ -54,7 +54,7 @@ const COMMON_EXTENSIONS: [&str; 4] = [
     "basicConstraints=critical,CA:TRUE",
     "keyUsage=critical,keyCertSign,cRLSign",
     "subjectKeyIdentifier=hash",
-    "authorityKeyIdentifier=keyid",
+    "authorityKeyIdentifier=keyid,issuer",
 ];
 
 const CHANGES: &[CaChange] = &[
