@@ -2,10 +2,13 @@
 //! the manual once, and have only a password besides.
 
 use std::cell::Cell;
+use std::fs;
+use std::os::unix::fs::symlink;
 
 use anyhow::Result;
 
 use crate::cases::kubernetes::cert_manager::{CertManagerPrograms, renew_certificate_in};
+use crate::cases::kubernetes::guides::clients::python_client;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::cases::kubernetes::vault::{TOKEN, VaultServer};
 use crate::kubernetes::kafka::KafkaPods;
@@ -42,13 +45,25 @@ END
 done
 "#;
 
-const WRITE_CLIENT_FILES: &str = r#"
-login='security.protocol=SASL_SSL
-sasl.mechanism=SCRAM-SHA-512'
-printf '%s\n' "$login" ssl.ca.location=truststore.pem sasl.username=reports sasl.password=secret > password.conf
-printf '%s\n' "$login" ssl.truststore.type=PEM ssl.truststore.location=/tmp/truststore.pem \
-  'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reports" password="secret";' \
-  > password.properties
+const JAVA_PROPERTIES: &str = r#"
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=/tmp/truststore.pem
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reports" password="secret";
+"#;
+
+/// SCRAM with Kafka 4 needs librdkafka 2.6.1, which is newer than that of Debian's kcat.
+const PYTHON_PRODUCER: &str = r#"
+import sys
+from confluent_kafka import Producer
+
+producer = Producer({
+    "bootstrap.servers": sys.argv[1], "security.protocol": "SASL_SSL", "ssl.ca.location": "truststore.pem",
+    "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "reports", "sasl.password": "secret", "enable.idempotence": True,
+})
+producer.produce("orders", sys.argv[2])
+sys.exit(producer.flush(120))
 "#;
 
 const ISSUE_CLIENT_FILES: &str = r#"
@@ -193,7 +208,9 @@ impl<'a> PasswordClients<'a> {
         kafka.run_tool("events-0", "topics", "--create --topic orders --partitions 1")?;
         let reader = PageReader::new(kafka)?;
         reader.follow("certificates.md#The truststore for clients")?;
-        reader.run(WRITE_CLIENT_FILES, "")?;
+        fs::write(reader.folder.join("password.properties"), JAVA_PROPERTIES)?;
+        fs::write(reader.folder.join("produce.py"), PYTHON_PRODUCER)?;
+        symlink(python_client(kafka)?, reader.folder.join("python"))?;
 
         let clients = Self { kafka, reader, written_records: Cell::new(0) };
         clients.expect_served("with the first CA")?;
@@ -206,7 +223,7 @@ impl<'a> PasswordClients<'a> {
         self.written_records.set(count);
         let server = format!("events-bootstrap.{}.svc.cluster.local:9095", self.kafka.namespace);
         let commands = format!(
-            "echo record {count} | timeout 120 kcat -F password.conf -b {server} -P -t orders -X enable.idempotence=true
+            "python3 produce.py {server} 'record {count}'
              for file in truststore.pem password.properties; do
                kubectl exec -i events-0 -c kafka -- bash -c \"busybox cat > /tmp/$file\" < $file
              done

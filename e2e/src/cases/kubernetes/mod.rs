@@ -117,12 +117,14 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "cert-manager", COMBINED_PODS, cert_manager::certificate_requests).needs([GO]),
         case(USUAL, "cert-manager-vault", vault::PODS, vault::run).needs([GO, Prerequisite::Conda(vault::VAULT)]),
         case(USUAL, "cert-manager-secret", COMBINED_PODS, cert_manager::mounted_certificate).needs([GO]),
-        case(USUAL, "ca-changes/company", COMBINED_PODS, company_ca::run)
-            .needs([GO])
-            .needs_programs(&[apt::KCAT, apt::JQ]),
+        case(USUAL, "ca-changes/company", COMBINED_PODS, company_ca::run).needs([GO]).needs_programs(&[
+            apt::KCAT,
+            apt::JQ,
+            apt::PIP,
+        ]),
         case(USUAL, "ca-changes/vault", vault::PODS, company_ca::from_vault)
             .needs([GO, Prerequisite::Conda(vault::VAULT)])
-            .needs_programs(&[apt::KCAT]),
+            .needs_programs(&[apt::PIP]),
         case(REAL_DELAYS, "ca-changes/signer", COMBINED_PODS, ca_changes::of_signer).needs([GO]),
         case(REAL_DELAYS, "ca-changes/requests", COMBINED_PODS, ca_changes::of_requests).needs([GO]),
         case(REAL_DELAYS, "ca-changes/secret", COMBINED_PODS, ca_changes::of_secret).needs([GO]),

@@ -80,7 +80,7 @@ fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
     reader.run(PRODUCE_WITH_PYTHON, "delivered")
 }
 
-fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
+pub(crate) fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
     kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
         let mut pip = Command::new("pip3");
         pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
