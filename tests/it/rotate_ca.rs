@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
-use kraftlet::state::new_ca_secret;
+use kraftlet::state::{CaOwner, CaReplacementStep, after_step, import_ca, new_ca_secret, parse_ca_secret, parse_input};
 use serde_json::{Value, json};
 
 use crate::support::client_cas::root_and_issuer;
@@ -197,4 +197,31 @@ fn own_ca_is_checked_before_anything_changes() {
 
     check(" --timeout 1s", 1, "the signer has not imported Secret own");
     assert_eq!(input(), "own");
+}
+
+#[test]
+fn only_a_lock_out_continues_without_a_usable_input() {
+    let proxied = cluster_of_signer();
+    let owner = CaOwner::from_secret_name("prod.events").unwrap();
+    let now = SystemTime::now();
+    let [leaked, next] =
+        [&proxied, &cluster_of_signer()].map(|one| serde_json::from_value(one.objects.get(SECRET).unwrap()).unwrap());
+    let both = import_ca(&owner, &leaked, &parse_input(&owner, &next).unwrap(), now).unwrap().unwrap();
+    let issuer = parse_ca_secret(&both).unwrap();
+    let mut switched =
+        after_step(both, &issuer.replacement_state.unwrap(), CaReplacementStep::SignWithNext, || Err(()), now).unwrap();
+    switched.metadata.annotations.insert("kraftlet.dev/ca-input".to_owned(), "own".to_owned());
+    proxied.objects.put(SECRET, json!(switched));
+    proxied.objects.edit(TRUST, |trust| trust["data"]["events.crt"] = json!(issuer.anchors_pem()));
+
+    let check = |cause: &str| {
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run");
+        assert!(code == 2 && failed.contains(cause) && failed.contains("--lock-out all completes"), "{failed}");
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run --lock-out all");
+        assert!(code == 0 && printed.contains("next: events-0: renew certificate"), "{printed}{failed}");
+    };
+    check("Secret cas/own does not exist");
+
+    proxied.objects.put(&SECRET.replace("prod.events", "own"), json!(leaked));
+    check("has been retired");
 }
