@@ -98,11 +98,14 @@ impl CaCopies {
             Some(stored) if is_current(&stored, &input, published, known) => without_withdrawn_cas(stored, published),
             outdated => {
                 self.forget_deleted_keys(owner, input.as_ref().ok()).await?;
-                let mut copy = match self.copy_from_memory(owner, published, known) {
-                    Some(copy) => copy,
-                    None => self.first_copy(owner, &input, published).map_err(SignerRefusal::unusable_ca)?,
+                let mut copy = match (self.copy_from_memory(owner, published, known), &outdated) {
+                    (Some(copy), _) => copy,
+                    (None, Some(stored)) if needs_confirmation(stored, &input, known) => {
+                        return Ok((stored.clone(), Some(input)));
+                    }
+                    (None, _) => self.first_copy(owner, &input, published).map_err(SignerRefusal::unusable_ca)?,
                 };
-                self.inherit_retired(owner, &mut copy, outdated.as_ref());
+                self.inherit_retired(owner, &mut copy, outdated.as_ref(), published);
                 self.write(outdated, &copy).await.map_err(SignerRefusal::api_error(SECRET))?
             }
         };
@@ -124,6 +127,7 @@ impl CaCopies {
     ) -> Result<(), SignerRefusal> {
         let Some(mut copy) = self.remembered(owner).filter(state::is_copy) else { return Ok(()) };
         let followed = self.read_input(owner, &copy).await?.and_then(Result::ok);
+        let before = state::parse_ca_secret(&copy).ok().and_then(|issuer| issuer.replacement_state);
 
         for (certificate, key) in [("tls.crt", "tls.key"), ("next.crt", "next.key")] {
             let chain = state::certificates(&copy, certificate).unwrap_or_default();
@@ -133,14 +137,27 @@ impl CaCopies {
                 copy.data.remove(key);
             }
         }
+
+        // If only the next key remains, it takes over, and the leaves of the deleted one stay trusted.
+        if let Some(before) = before
+            && !copy.data.contains_key("tls.key")
+            && copy.data.contains_key("next.key")
+        {
+            copy = state::with_next_ca_signing(copy, &before, SystemTime::now());
+        }
         self.remember(owner, &copy);
         Ok(())
     }
 
     /// Removes a user's keys from the copy, and retires them in the Secret of the CA that a person has `ordered`.
-    pub(crate) async fn withdraw(&self, owner: &CaOwner, ordered: &mut CaSecret) -> Result<(), SignerRefusal> {
+    pub(crate) async fn withdraw(
+        &self,
+        owner: &CaOwner,
+        ordered: &mut CaSecret,
+        published: Option<&PublishedTrust>,
+    ) -> Result<(), SignerRefusal> {
         let stored = self.find(&owner.copy_name()).await?;
-        self.inherit_retired(owner, ordered, stored.as_ref());
+        self.inherit_retired(owner, ordered, stored.as_ref(), published);
 
         // The signer may not delete Secrets.
         let Some(stored) = stored.filter(|stored| state::check_format(stored).is_ok()) else { return Ok(()) };
@@ -153,10 +170,16 @@ impl CaCopies {
         lock(&self.in_use).get(owner).cloned()
     }
 
-    fn inherit_retired(&self, owner: &CaOwner, secret: &mut CaSecret, outdated: Option<&CaSecret>) {
-        for former in self.remembered(owner).iter().chain(outdated) {
-            state::inherit_retired(secret, former);
-        }
+    fn inherit_retired(
+        &self,
+        owner: &CaOwner,
+        secret: &mut CaSecret,
+        outdated: Option<&CaSecret>,
+        published: Option<&PublishedTrust>,
+    ) {
+        let in_use = self.remembered(owner);
+        let former = Vec::from_iter(in_use.iter().chain(outdated));
+        state::inherit_retired(secret, &former, &published.map(PublishedTrust::users_anchors).unwrap_or_default());
     }
 
     /// Whether a restore has replaced the copy of a CA without a predecessor. A tool has then issued that CA after the
@@ -246,6 +269,14 @@ fn is_current(copy: &CaSecret, input: &CaInput, published: Option<&PublishedTrus
     // In a restore, nothing is published yet, or only a CA that has not signed.
     let Some(published) = published else { return true };
     published.accepts(&issuer) || published.revision.as_ref().is_some_and(|revision| revision.number < issuer.revision)
+}
+
+/// Whether the copy is from an older backup, and the cluster has not moved on to the CA of the input either. The copy
+/// may then have the only key that clients know, so a person decides.
+fn needs_confirmation(copy: &CaSecret, input: &CaInput, known: &[CaRevision]) -> bool {
+    let (Ok(issuer), Ok(input)) = (state::parse_ca_secret(copy), input) else { return false };
+    let later = Vec::from_iter(known.iter().filter(|revision| revision.is_later_than(&issuer)));
+    !later.is_empty() && !later.iter().any(|revision| revision.has_anchors_of(input))
 }
 
 /// After a rollback, an earlier signer publishes only what the user's Secret has. That ends the last stage.

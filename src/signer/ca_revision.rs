@@ -48,6 +48,10 @@ impl CaRevision {
         self.cluster == cluster_id.map(digest).unwrap_or_default()
     }
 
+    pub(crate) fn has_anchors_of(&self, issuer: &IssuingCa) -> bool {
+        self.anchors == Self::of(issuer).anchors
+    }
+
     pub(crate) fn is_later_than(&self, issuer: &IssuingCa) -> bool {
         let stored = Self::of(issuer);
         let may_be_same_cluster =

@@ -58,6 +58,10 @@ impl PublishedTrust {
         self.ca_namespace.as_deref() == Some(ca_namespace)
     }
 
+    pub(crate) fn users_anchors(&self) -> Vec<Certificate> {
+        self.anchors.iter().filter(|anchor| !has_signers_subject(anchor)).cloned().collect()
+    }
+
     pub(crate) fn has_any_of(&self, anchors: &[Certificate]) -> bool {
         anchors.iter().any(|anchor| self.anchors.contains(anchor))
     }

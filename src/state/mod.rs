@@ -47,7 +47,7 @@ pub use ca::stages::{CaReplacementSchedule, CaReplacementStep, CaSuccessor, Trus
 pub(crate) use ca::status::ca_revision_key;
 pub use ca::status::{CaSuccession, PublishedCa, PublishedCaStatus};
 pub use ca::steps::after_step;
-pub(crate) use ca::steps::without_next_ca;
+pub(crate) use ca::steps::{with_next_ca_signing, without_next_ca};
 pub(crate) use ca::trial::{CaDefect, step_after_trial, try_ca, try_stored_next};
 pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};

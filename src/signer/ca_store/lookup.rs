@@ -156,10 +156,10 @@ impl CaStore {
         published: Option<&PublishedTrust>,
     ) -> Result<StoredCa, SignerRefusal> {
         ca_recovery::check_order(&order, published)?;
-        let published = published.and_then(|published| Some(published.revision.as_ref()?.number));
-        let latest = state::revision_at(SystemTime::now()).max(published.unwrap_or_default());
+        let revision = published.and_then(|published| Some(published.revision.as_ref()?.number));
+        let latest = state::revision_at(SystemTime::now()).max(revision.unwrap_or_default());
         let mut secret = state::with_revision_after(state::with_first_ca(order, &self.new_ca(owner)?), latest);
-        self.copies.withdraw(owner, &mut secret).await?;
+        self.copies.withdraw(owner, &mut secret, published).await?;
         let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
         let message = "a new CA has been created as ordered; clients need it, and a new certificate";
         self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await

@@ -106,11 +106,14 @@ pub(crate) fn retired_cas(copy: &CaSecret) -> BTreeSet<Fingerprint> {
     retired_lines(copy).filter_map(|line| line.split_once(' ')?.1.parse().ok()).collect()
 }
 
-/// For a Secret that takes the place of `former` without stages: it retires the user's CAs that it drops, and those
-/// that were retired there.
-pub(crate) fn inherit_retired(secret: &mut CaSecret, former: &CaSecret) {
-    let mut inherited = Vec::from_iter(users_cas(former).iter().map(retired_line));
-    inherited.extend(retired_lines(former).map(str::to_owned));
+/// For a Secret that takes the place of `former` ones without stages: it retires the user's CAs that it drops from
+/// them or from the `published` ones, and those that were retired there.
+pub(crate) fn inherit_retired(secret: &mut CaSecret, former: &[&CaSecret], published: &[Certificate]) {
+    let mut inherited = Vec::from_iter(published.iter().map(retired_line));
+    for former in former {
+        inherited.extend(users_cas(former).iter().map(retired_line));
+        inherited.extend(retired_lines(former).map(str::to_owned));
+    }
     let kept = users_cas(secret);
     inherited.retain(|line| kept.iter().all(|ca| !line.starts_with(&key_digest(ca))));
 

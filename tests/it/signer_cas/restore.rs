@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 use crate::signer_cas::users_secret::{
     FLAGS, await_refusal, await_signing, company_ca, expect, overwrite, self_signed, start_with,
 };
-use crate::signer_cas::{SECRET, TestCa, assert_refused, complete_rotation, confirm, copy_path, wait_until_lost};
+use crate::signer_cas::{
+    SECRET, TestCa, assert_refused, complete_rotation, confirm, copy_path, end_stage, wait_until_lost,
+};
 use crate::support::aged_ca::aged_ca;
 use crate::support::signer_bench::{SignerTestBench, TRUST};
 use crate::support::wait::wait_for;
@@ -14,6 +16,8 @@ struct Backup {
     retired: TestCa,
     ca: TestCa,
     copy: Value,
+    /// From the last stage of that rotation.
+    earlier_copy: Value,
     revision: Value,
 }
 
@@ -22,11 +26,13 @@ impl Backup {
         let [retired, ca] = [60, 30].map(|age| self_signed(&aged_ca("company", age, 60)));
         let bench = start_with(&retired, &retired);
         overwrite(&bench, &ca, &[]);
-        complete_rotation(&bench, &copy_path(SECRET));
+        end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
+        let earlier_copy = bench.objects.get(&copy_path(SECRET)).unwrap();
+        end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/old-until");
         expect(&bench, &ca, &[&ca]);
 
         let revision = bench.objects.get(TRUST).unwrap()["data"]["events.ca-revision"].clone();
-        Self { retired, ca, copy: bench.objects.get(&copy_path(SECRET)).unwrap(), revision }
+        Self { retired, ca, copy: bench.objects.get(&copy_path(SECRET)).unwrap(), earlier_copy, revision }
     }
 
     fn restore_copy(&self, bench: &SignerTestBench) {
@@ -116,4 +122,24 @@ fn same_ca_without_its_copy_is_waited_for() {
     overwrite(&bench, &new, &[]);
     expect(&bench, &backup.ca, &[&backup.ca, &new]);
     assert!(bench.metrics().contains("CaRotationUnfinished"), "clients may have certificates of the restored CA");
+}
+
+#[test]
+fn owner_decides_about_a_backup_that_misses_a_step() {
+    let backup = Backup::after_a_rotation();
+    let new = company_ca();
+    for is_confirmed in [true, false] {
+        let bench = backup.restore_only_state(&new);
+        bench.objects.put(&copy_path(SECRET), backup.earlier_copy.clone());
+        await_signing(&bench, &backup.ca);
+        let refusal = assert_refused(&bench, "CaLost");
+
+        if is_confirmed {
+            confirm(&bench, &refusal);
+            expect(&bench, &backup.ca, &[&backup.retired, &backup.ca, &new]);
+        } else {
+            bench.objects.remove(&copy_path(SECRET));
+            expect(&bench, &new, &[&new]);
+        }
+    }
 }
