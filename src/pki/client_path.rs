@@ -24,7 +24,9 @@ pub(crate) fn verify_to_root(leaf: &Certificate, known: &[Certificate], now: Sys
 
     let reported = |error| match error {
         ChainVerifyError::NoAnchors | ChainVerifyError::UnknownIssuer { .. } => {
-            let message = format!("the certificate of {highest} is missing; want all CAs up to the root");
+            let message = format!(
+                "the certificate of {highest} is missing; want all CAs up to a self-signed root, in ca.crt or client-roots.crt"
+            );
             ReportedError::new(Reason::ChainIncomplete, message)
         }
         error => ReportedError::new(error.reason(), error),

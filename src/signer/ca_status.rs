@@ -97,11 +97,16 @@ pub(crate) fn succession(
 }
 
 /// Why the user's CA that signs would not pass its trial today. Its expiry has a condition of its own.
-pub(crate) fn failed_trial(secret: &CaSecret, issuer: &IssuingCa, now: SystemTime) -> Option<(Reason, String)> {
+pub(crate) fn failed_trial(
+    secret: &CaSecret,
+    issuer: &IssuingCa,
+    names: &NodeNames,
+    now: SystemTime,
+) -> Option<(Reason, String)> {
     if !state::is_copy(secret) || issuer.ca.certificate().not_after() <= now {
         return None;
     }
-    let (reason, error) = match state::try_ca(issuer, &NodeNames::recorded_in(secret), now).err()? {
+    let (reason, error) = match state::try_ca(issuer, names, now).err()? {
         CaDefect::ForNodes(error) => (Reason::CaCertificateInvalid, error),
         CaDefect::ForClients(error) => (Reason::ChainNotVerified, error),
     };

@@ -10,7 +10,7 @@ use crate::base::Reason;
 use crate::pki::Host;
 use crate::signer::configured_certificate::ConfiguredCertificate;
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
-use crate::state::{ALLOWED_NAMES, CaOrigin, split_allowed_names};
+use crate::state::{ALLOWED_NAMES, CaOrigin, CaSecret, NodeNames, split_allowed_names};
 use crate::workloads::Pod;
 
 /// What the signer issues to the pods of one cluster. Published for people, beside the cluster's trust anchors.
@@ -78,6 +78,12 @@ impl ClusterSigningPolicy {
     /// Whether this name may be in the certificate.
     pub fn permits(&self, host: &Host, wanted: &ConfiguredCertificate) -> bool {
         self.is_own_name(host, wanted) || self.is_allowed_name(host)
+    }
+
+    /// The recorded names that a user's CA has to sign. A mistyped one is refused by this policy, and is no fault of the CA.
+    pub(crate) fn permitted_node_names(&self, copy: &CaSecret) -> NodeNames {
+        let is_of_service = |host: &Host| host.to_string().split('.').any(|label| label == "svc");
+        NodeNames::recorded_in(copy).filtered(|host| is_of_service(host) || self.is_allowed_name(host))
     }
 
     fn is_own_name(&self, host: &Host, wanted: &ConfiguredCertificate) -> bool {

@@ -291,7 +291,9 @@ impl SigningService {
         let cluster = self.settings(&claim.namespace, config_map).await?;
         let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
         let cluster_id = cluster.cluster_id.clone();
-        self.ca_store.note_node_names(&wanted.ca, &NodeNames::of_settings(&cluster, &claim.namespace));
+        let names =
+            NodeNames::of_settings(&cluster, &claim.namespace, &wanted.pod.status.pod_ip, &wanted.pod.spec.node_name);
+        self.ca_store.note_node_names(&wanted.ca, &names);
         drop(cluster);
         self.admit_tenant(&wanted.ca, cluster_id, requester).await?;
         if let Some(recorded) = self.recorded_revision(&wanted.ca).await? {

@@ -38,7 +38,9 @@ const IMPORT_PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 impl<'a> CaSecrets<'a> {
     pub(crate) async fn new(session: &'a ClusterSession, settings: &Cluster) -> Result<Self, CommandError> {
         let (namespace, owner) = session::ca_place(session).await?;
-        Ok(Self { session, owner, namespace, node_names: NodeNames::of_settings(settings, session.api.namespace()) })
+        let (ip, machine) = session.pods.first().map(|pod| (pod.ip(), pod.machine())).unwrap_or_default();
+        let node_names = NodeNames::of_settings(settings, session.api.namespace(), ip, machine);
+        Ok(Self { session, owner, namespace, node_names })
     }
 
     /// The Secret with the stages, as soon as the signer has imported what a user's Secret has.

@@ -343,7 +343,8 @@ impl CaStore {
             let Some(state) = issuer.replacement_state else { break };
             let now = SystemTime::now();
             let due = state::next_ca_step(&state, &self.schedule, now);
-            let step = state::step_after_trial(owner, &secret, &issuer, due, now);
+            let names = self.policy(owner, &issuer).permitted_node_names(&secret);
+            let step = state::step_after_trial(owner, &secret, &issuer, &names, due, now);
             let (reason, message) = match step {
                 CaReplacementStep::Wait => break,
                 CaReplacementStep::CreateNext => {
@@ -440,7 +441,8 @@ impl CaStore {
         if issuer.input_refusal.is_some() && succession.next_signs_at.is_some() {
             conditions.extend(ca_status::rotation_condition(owner, issuer, &self.schedule));
         }
-        if let Some((reason, message)) = ca_status::failed_trial(secret, issuer, now) {
+        let names = self.policy(owner, issuer).permitted_node_names(secret);
+        if let Some((reason, message)) = ca_status::failed_trial(secret, issuer, &names, now) {
             self.warn(owner, reason, &message);
             conditions.push(HealthCondition::without_deadline(reason, &message, issuer.ca.certificate().not_before()));
         }

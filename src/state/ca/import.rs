@@ -25,7 +25,7 @@ use crate::state::ca::secret::{
 };
 use crate::state::ca::status::PublishedCaStatus;
 use crate::state::ca::steps::without_next_ca;
-use crate::state::ca::trial::{try_ca, try_stored_next, try_successor};
+use crate::state::ca::trial::{needs_real_names, try_ca, try_stored_next, try_successor};
 
 /// On a copy whose last import has brought no new key, although it looks like a change of the CA.
 pub(crate) const KEY_KEPT: &str = "kraftlet.dev/key-kept";
@@ -87,6 +87,11 @@ pub fn import_ca(
         input.is_anchored_in(&certificates(&copy, INPUT_ANCHORS)?)
     };
     if is_trusted && present.is_anchored_in(&input.anchors) {
+        if !stays && needs_real_names(input, &present, stored) {
+            let message =
+                "it has name constraints, and no node has sent its names yet; run kubectl kraftlet renew --all";
+            return Err(ReportedError::new(Reason::CaInputRefused, message));
+        }
         signing_at_once(copy, &present, input).map(Some)
     } else {
         Ok(Some(signing_next(copy, &present, input, now)))

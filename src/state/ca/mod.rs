@@ -7,7 +7,7 @@ pub(super) mod stages;
 pub(super) mod secret;
 pub(super) mod status;
 pub(super) mod steps;
+pub(super) mod input;
 pub(super) mod node_names;
 pub(super) mod trial;
-pub(super) mod input;
 pub(super) mod import;

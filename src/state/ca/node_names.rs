@@ -21,17 +21,23 @@ const NODE_NAMES: &str = "kraftlet.dev/node-names";
 const MAX_BYTES: usize = 1024;
 
 impl NodeNames {
-    /// The names of the first node of each pool, in all certificates from the signer.
-    pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Self {
+    /// The names of the first node of each pool, in all certificates from the signer. `ip` and `machine` are those of any
+    /// pod of the cluster, for the names that depend on them.
+    pub(crate) fn of_settings(cluster: &Cluster, namespace: &str, ip: &str, machine: &str) -> Self {
         let mut hosts = BTreeSet::new();
         for name in cluster.pools.iter().filter_map(|pool| pool.pods().next()) {
-            let pod =
-                PodMetadata { name, namespace: Some(namespace.to_owned()), ip: None, node_name: None, zone: None };
+            let pod = PodMetadata {
+                name,
+                namespace: Some(namespace.to_owned()),
+                ip: ip.parse().ok(),
+                node_name: Some(machine.to_owned()).filter(|name| !name.is_empty()),
+                zone: None,
+            };
             let Ok(node) = cluster.node(&pod) else { continue };
             for certificate in cluster.certificates.values().filter(|one| one.is_from_signer()) {
                 match certificate_names(cluster, &node, certificate) {
                     Ok(names) => hosts.extend(names),
-                    // A name depends on the address or the machine of the pod.
+                    // The pod has no address or machine yet.
                     Err(_) => hosts.extend(node_specific_name(cluster, &node, certificate)),
                 }
             }
@@ -65,6 +71,10 @@ impl NodeNames {
             }
             CaOwner::Cluster { .. } | CaOwner::Signer => self,
         }
+    }
+
+    pub(crate) fn filtered(&self, is_kept: impl Fn(&Host) -> bool) -> Self {
+        Self(Vec::from_iter(self.hosts().into_iter().filter(is_kept).map(|host| host.to_string())).join(" "))
     }
 
     pub(super) fn hosts(&self) -> Vec<Host> {

@@ -7,12 +7,13 @@ use std::time::{Duration, SystemTime};
 use crate::base::{Finding, HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::{CertificateBundle, LeafAudience, check_trust, unloadable_certificates};
 use crate::pki;
-use crate::pki::{Certificate, CertificateSerial, LeafRequest, MAX_BACKDATED_BY, MIN_LIFETIME, SignError};
+use crate::pki::{Certificate, CertificateSerial, Host, LeafRequest, MAX_BACKDATED_BY, MIN_LIFETIME, SignError};
+use crate::state::ca::input::ANCHORS;
 use crate::state::ca::node_names::NodeNames;
 use crate::state::ca::object::CaSecret;
 use crate::state::ca::owner::CaOwner;
-use crate::state::ca::secret::{IssuingCa, UNUSED_REVISION, is_copy, parse_ca_secret};
-use crate::state::ca::stages::CaReplacementStep;
+use crate::state::ca::secret::{IssuingCa, UNUSED_REVISION, is_copy, parse_ca_secret, split_allowed_names};
+use crate::state::ca::stages::{CaReplacementState, CaReplacementStep};
 use crate::state::ca::steps::{with_next_ca_signing, without_old_cas};
 
 /// Who would refuse the leaves of a CA, and why.
@@ -33,11 +34,12 @@ impl From<CaDefect> for ReportedError {
 }
 
 /// Corrects the step that is `due` by the clock. A next CA that fails its trial does not sign. A good one does not wait
-/// for a CA that cannot sign, or in a cluster without any leaf.
+/// for a CA that cannot sign the `permitted` names, or in a cluster without any leaf.
 pub(crate) fn step_after_trial(
     owner: &CaOwner,
     secret: &CaSecret,
     current: &IssuingCa,
+    permitted: &NodeNames,
     due: CaReplacementStep,
     now: SystemTime,
 ) -> CaReplacementStep {
@@ -45,13 +47,14 @@ pub(crate) fn step_after_trial(
     if !is_copy(secret) || state.next.is_none() || due == CaReplacementStep::Publish {
         return due;
     }
-    if try_stored_next(owner, secret, current, now).is_err() {
+    let awaits_names = stored_next(secret, &state, now).is_ok_and(|next| needs_real_names(&next, current, secret));
+    if awaits_names || try_stored_next(owner, secret, current, now).is_err() {
         return CaReplacementStep::Wait;
     }
 
     // A later CA without recorded leaves may come from a backup that was taken before its first one.
     let is_unused = current.revision == UNUSED_REVISION;
-    let cannot_sign = matches!(try_ca(current, &NodeNames::recorded_in(secret), now), Err(CaDefect::ForNodes(_)));
+    let cannot_sign = matches!(try_ca(current, permitted, now), Err(CaDefect::ForNodes(_)));
     if is_unused || cannot_sign { CaReplacementStep::SignWithNext } else { due }
 }
 
@@ -65,8 +68,19 @@ pub(crate) fn try_stored_next(
     let Some(state) = current.replacement_state.filter(|state| state.next.is_some() && is_copy(copy)) else {
         return Ok(());
     };
-    let next = parse_ca_secret(&without_old_cas(with_next_ca_signing(copy.clone(), &state, now)))?;
+    let next = stored_next(copy, &state, now)?;
     try_successor(&next, current, &NodeNames::recorded_in(copy).or_usual(owner), now)
+}
+
+fn stored_next(copy: &CaSecret, state: &CaReplacementState, now: SystemTime) -> Result<IssuingCa, ReportedError> {
+    parse_ca_secret(&without_old_cas(with_next_ca_signing(copy.clone(), state, now)))
+}
+
+/// Whether `next` has passed its name constraints only with a guessed name. No key that is in use is given up for that.
+pub(super) fn needs_real_names(next: &IssuingCa, current: &IssuingCa, copy: &CaSecret) -> bool {
+    current.revision != UNUSED_REVISION
+        && NodeNames::recorded_in(copy).hosts().is_empty()
+        && known_cas(next).iter().any(Certificate::has_name_constraints)
 }
 
 /// A cluster that runs without a root has no client that needs one, so its next CA may lack the root too.
@@ -89,17 +103,36 @@ pub(crate) fn try_ca(issuer: &IssuingCa, names: &NodeNames, now: SystemTime) -> 
     let leaf = leaf_for_nodes(issuer, names, now)
         .map_err(|error| CaDefect::ForNodes(error.context(format!("{subject} cannot sign for the nodes"))))?;
 
-    let known = [issuer.intermediates.as_slice(), &issuer.anchors, &issuer.roots].concat();
-    pki::verify_to_root(&leaf, &known, now)
+    check_client_names(issuer, now).map_err(CaDefect::ForClients)?;
+    pki::verify_to_root(&leaf, &known_cas(issuer), now)
         .map_err(|error| CaDefect::ForClients(error.context(format!("clients cannot verify {subject} up to its root"))))
+}
+
+fn known_cas(issuer: &IssuingCa) -> Vec<Certificate> {
+    [issuer.intermediates.as_slice(), &issuer.anchors, &issuer.roots].concat()
+}
+
+/// Java takes the common name of a client for a host, and applies the name constraints of each CA below its anchor.
+fn check_client_names(issuer: &IssuingCa, now: SystemTime) -> Result<(), ReportedError> {
+    if !issuer.intermediates.iter().any(Certificate::has_name_constraints) {
+        return Ok(());
+    }
+
+    let may_be_client = |name: &&str| !name.starts_with('.') && !name.ends_with("-node");
+    for name in split_allowed_names(&issuer.allowed_names).filter(may_be_client) {
+        let leaf = sign_leaf(issuer, name, &[], now)?;
+        pki::check_java_rules(&leaf, &issuer.intermediates, &issuer.anchors, &[]).map_err(|error| {
+            error.context(format!("without the annotation {ANCHORS}: issuer, the nodes refuse the client {name}"))
+        })?;
+    }
+    Ok(())
 }
 
 /// A leaf that passes the nodes' check of its chain.
 fn leaf_for_nodes(issuer: &IssuingCa, names: &NodeNames, now: SystemTime) -> Result<Certificate, ReportedError> {
     let IssuingCa { ca, intermediates, anchors, .. } = issuer;
     pki::check_ca_dates(ca.certificate(), now)?;
-    let leaf =
-        sign_leaf(issuer, names, now).map_err(|error| ReportedError::new(error.reason(), error_chain(&error)))?;
+    let leaf = sign_leaf(issuer, "trial node", &names.hosts(), now)?;
 
     if let Err(error) = pki::verify_chain(&leaf, intermediates, anchors, now, None) {
         if issuer.is_anchored_in(anchors) {
@@ -119,13 +152,15 @@ fn leaf_for_nodes(issuer: &IssuingCa, names: &NodeNames, now: SystemTime) -> Res
 }
 
 /// The leaf never leaves this process, so it needs neither a key of its own nor a random serial number.
-fn sign_leaf(issuer: &IssuingCa, names: &NodeNames, now: SystemTime) -> Result<Certificate, SignError> {
-    let request = LeafRequest {
-        public_key_info: &pki::public_key_info(issuer.ca.key())?,
-        common_name: "trial node",
-        hosts: &names.hosts(),
-        lifetime: MIN_LIFETIME,
-        backdated_by: MAX_BACKDATED_BY,
-    };
-    issuer.ca.sign(&request, CertificateSerial::from_random([0; 16]), now)
+fn sign_leaf(
+    issuer: &IssuingCa,
+    common_name: &str,
+    hosts: &[Host],
+    now: SystemTime,
+) -> Result<Certificate, ReportedError> {
+    let reported = |error: SignError| ReportedError::new(error.reason(), error_chain(&error));
+    let public_key_info = &pki::public_key_info(issuer.ca.key()).map_err(reported)?;
+    let request =
+        LeafRequest { public_key_info, common_name, hosts, lifetime: MIN_LIFETIME, backdated_by: MAX_BACKDATED_BY };
+    issuer.ca.sign(&request, CertificateSerial::from_random([0; 16]), now).map_err(reported)
 }

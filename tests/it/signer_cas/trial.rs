@@ -1,13 +1,13 @@
 //! The signer tries a user's CA before it signs with it. `java/ca-oracle` compares the trial with OpenSSL and Java.
 
 use kraftlet::state::{CaOwner, first_copy, parse_input};
-use rcgen::{BasicConstraints, GeneralSubtree, IsCa, NameConstraints};
+use rcgen::{BasicConstraints, CertificateParams, GeneralSubtree, IsCa, NameConstraints};
 use serde_json::json;
 
 use crate::signer_cas::status::{finding, status};
 use crate::signer_cas::users_secret::{
-    FLAGS, await_refusal, await_signing, company_ca, expect, issued_by, issuer_below, overwrite, self_signed,
-    start_with, store_issuer, users_secret,
+    ALLOWED_NAMES, FLAGS, await_refusal, await_signing, company_ca, expect, issued_by, issuer_below, overwrite,
+    self_signed, start_with, store_issuer, users_secret,
 };
 use crate::signer_cas::{SECRET, TestCa, annotate, assert_refused, complete_rotation, copy_path, end_stage, publish};
 use crate::support::aged_ca::aged_ca;
@@ -15,10 +15,14 @@ use crate::support::signer_bench::{CONFIG_MAP, SETTINGS, SignerTestBench, TRUST}
 use crate::support::wait::wait_for;
 
 fn limited_to(domain: &str) -> TestCa {
+    self_signed(&permitting(domain))
+}
+
+fn permitting(domain: &str) -> CertificateParams {
     let mut params = aged_ca("limited", 1, 89);
     let permitted_subtrees = vec![GeneralSubtree::DnsName(domain.to_owned())];
     params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
-    self_signed(&params)
+    params
 }
 
 fn without_room_below(root: &TestCa) -> TestCa {
@@ -29,6 +33,11 @@ fn without_room_below(root: &TestCa) -> TestCa {
 
 fn set_cluster_domain(bench: &SignerTestBench, domain: &str) {
     let settings = format!("{SETTINGS}clusterDomain: {domain}\n");
+    bench.objects.edit(CONFIG_MAP, |config_map| config_map["data"]["cluster.yaml"] = json!(settings));
+}
+
+fn add_name(bench: &SignerTestBench, name: &str) {
+    let settings = SETTINGS.replace("lifetime: 2h", &format!("lifetime: 2h, names: ['{name}']"));
     bench.objects.edit(CONFIG_MAP, |config_map| config_map["data"]["cluster.yaml"] = json!(settings));
 }
 
@@ -168,4 +177,70 @@ fn ca_is_waited_for_only_if_leaves_exist() {
     end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
     overwrite(&bench, &third, &[]);
     expect(&bench, &second, &[&unused, &first, &second, &third]);
+}
+
+#[test]
+fn name_of_a_machine_is_tried_too() {
+    let first = company_ca();
+    let bench = SignerTestBench::start(&["--ca-namespace=cas", "--allowed-name=prod.events=.example.com"]);
+    add_name(&bench, "{nodeName}.example.com");
+    overwrite(&bench, &first, &[]);
+    expect(&bench, &first, &[&first]);
+
+    overwrite(&bench, &limited_to("cluster.local"), &[]);
+    await_refusal(&bench, "machine-1.example.com");
+}
+
+#[test]
+fn mistyped_name_ends_no_stage() {
+    let [first, second] = [limited_to("cluster.local"), company_ca()];
+    let bench = start_with(&first, &first);
+    overwrite(&bench, &second, &[]);
+    expect(&bench, &first, &[&first, &second]);
+
+    add_name(&bench, "kafka.exmaple.com");
+    assert_refused(&bench, "NameNotPermitted");
+    set_cluster_domain(&bench, "cluster.local");
+    expect(&bench, &first, &[&first, &second]);
+}
+
+#[test]
+fn no_key_is_given_up_for_a_guessed_name() {
+    let [first, second] = [company_ca(), limited_to("cluster.local")];
+    for (domain, signing) in [("corp.example", &first), ("cluster.local", &second)] {
+        let bench = upgrade_with(&first, &[]);
+        set_cluster_domain(&bench, domain);
+        await_signing(&bench, &first);
+        overwrite(&bench, &second, &[]);
+        let planned = wait_for("the date", || status(&bench).succession?.next_signs_at);
+
+        annotate(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since", "2000-01-01T00:00:00Z");
+        wait_for("the end of the wait", || (status(&bench).succession?.next_signs_at != Some(planned)).then_some(()));
+        expect(&bench, signing, &[&first, &second]);
+    }
+}
+
+#[test]
+fn constraints_below_a_trusted_root_apply_to_all_names() {
+    let root = company_ca();
+    let first = issuer_below(&root);
+    let [second, third] = [(); 2].map(|()| issued_by(&root, &permitting("cluster.local")));
+    let mut bench = SignerTestBench::without_signer();
+    overwrite(&bench, &first, &[&root]);
+    publish(&bench, &root.certificate);
+    bench.start_signer("one", FLAGS);
+    await_signing(&bench, &first);
+
+    overwrite(&bench, &second, &[&root]);
+    await_refusal(&bench, "no node has sent its names yet");
+    expect(&bench, &second, &[&root]);
+
+    let mut with_client = users_secret(SECRET, &third, &[&root]);
+    with_client["metadata"]["annotations"][ALLOWED_NAMES] = json!("events-node prod.shop");
+    bench.objects.put(SECRET, with_client);
+    await_refusal(&bench, "the nodes refuse the client prod.shop");
+
+    annotate(&bench, SECRET, "kraftlet.dev/anchors", "issuer");
+    complete_rotation(&bench, &copy_path(SECRET));
+    expect(&bench, &third, &[&third]);
 }
