@@ -34,7 +34,7 @@ pub use protocol::configs::{
     MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas,
 };
 pub use protocol::connection::{
-    KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id,
+    CLIENT_TIMEOUT, KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id,
 };
 pub use protocol::connection_error::ConnectionError;
 pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster};
@@ -48,6 +48,7 @@ pub use protocol::reassignments::{
     OngoingReassignment, OngoingReassignments, ReplicaAssignment, decode_alter_reassignments, decode_list_reassignments,
 };
 pub use protocol::registrations::{UnlimitedRegistration, decode_registration_change};
+pub use protocol::repeated_request::{RepeatedRequest, SendRequest};
 pub use protocol::requests::{
     ApiVersions, ErrorCode, KafkaApi, NodeFeatures, ResponseError, check_error_code, decode_api_versions,
 };

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use crate::kafka::CLIENT_TIMEOUT;
 use crate::quorum::history::QuorumHistory;
 use crate::quorum::node_config::{DAMPING, NodeConfig};
 use crate::quorum::observation::{BrokerObservation, ListenerState};
@@ -71,7 +72,8 @@ impl BrokerStatusEvaluator {
             }
         }
         let is_unresponsive = observation.own_listener == ListenerState::Unresponsive;
-        let is_frozen = |since: &TimelineMark| is_unresponsive && self.timeline.age(*since) >= config.frozen_after();
+        let max_silence = self.max_silence(observation, history, config);
+        let is_frozen = |since: &TimelineMark| is_unresponsive && self.timeline.age(*since) >= max_silence;
         let (status, from, message) = if observation.own_listener == ListenerState::Closed {
             (BrokerStatus::Starting, now, "its listeners are not open yet".to_owned())
         } else if let Some(since) = self.unresponsive_since.filter(is_frozen) {
@@ -87,7 +89,29 @@ impl BrokerStatusEvaluator {
         let is_fetching = last_fetch_ago(history, config).is_some_and(|ago| ago <= RECENT_FETCH);
         self.joining_since = (is_outside && is_fetching).then(|| self.joining_since.unwrap_or(now));
         let since = update_since(&mut self.held, status, from);
-        BrokerEvaluation { status, message, since: self.timeline.timestamp(since), metadata_lag: self.lag(history) }
+        BrokerEvaluation {
+            status,
+            message,
+            since: self.timeline.timestamp(since),
+            metadata_lag: self.lag(history),
+            response_times: observation.response_times,
+        }
+    }
+
+    /// How long a request may be open before the broker counts as frozen.
+    ///
+    /// A broker that serves gets as long as from its clients, unless its whole process stands still. The fetches of metadata
+    /// and the controller of a combined node show that, because neither waits in the broker's queue.
+    fn max_silence(&self, observation: &BrokerObservation, history: &QuorumHistory, config: &NodeConfig) -> Duration {
+        let is_serving = self.held.as_ref().is_some_and(|held| held.value.may_serve());
+        let stands_still = match present_leader_report(history) {
+            Some(_) => last_fetch_ago(history, config).is_none_or(|ago| ago > config.fetch_timeout),
+            None => history.own_port_unresponsive_since.is_some(),
+        };
+        if is_serving && !stands_still {
+            return CLIENT_TIMEOUT.max(config.frozen_after());
+        }
+        config.frozen_after().saturating_add(observation.response_times.unwrap_or_default().longest)
     }
 
     /// Whether it may become an in-sync replica before the next observation shows that it serves.
@@ -287,6 +311,7 @@ mod tests {
                     at: at(self.second),
                     own_listener,
                     applied_offset,
+                    response_times: None,
                     listed_as_unfenced: others.chars().map(|listed| listed == 'u').collect(),
                 };
                 last = Some(self.verdict.evaluate(&observation, &self.history, &self.config));
@@ -326,7 +351,7 @@ mod tests {
             ('a', "f", silent, false),
         ] {
             let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
-            assert!(!simulation.observe(20, port, others, leader).status.may_serve());
+            assert!(!simulation.observe(31, port, others, leader).status.may_serve());
             assert_eq!(simulation.verdict.may_still_lead, want, "{port} {others}");
         }
     }
@@ -385,14 +410,26 @@ mod tests {
         assert_eq!((fenced.status, fenced.since), (BrokerStatus::Fenced, at(4)));
         assert_eq!(simulation.observe(1, 'a', "uu", FETCHES).status, BrokerStatus::Unfenced);
         // Frozen: peer brokers list it until its session ends.
-        assert_eq!(simulation.observe(5, 's', "uu", FETCHES).status, BrokerStatus::Unfenced);
-        let frozen = simulation.observe(1, 's', "uu", FETCHES);
+        assert_eq!(simulation.observe(5, 's', "uu", LeaderRow::Fetched(4_000)).status, BrokerStatus::Unfenced);
+        let frozen = simulation.observe(1, 's', "uu", LeaderRow::Fetched(5_000));
         assert_eq!((frozen.status, frozen.since), (BrokerStatus::Frozen, at(9)));
         assert_eq!(simulation.observe(1, 'a', "uu", FETCHES).status, BrokerStatus::Unfenced);
         // All controllers and other brokers are down: it keeps its status while it responds.
         assert_eq!(simulation.observe(300, 'a', "", LeaderRow::NoLeader).status, BrokerStatus::Unfenced);
         assert_eq!(simulation.observe(1, 'c', "", LeaderRow::NoLeader).status, BrokerStatus::Starting);
         assert_eq!(simulation.observe(1, 'a', "", LeaderRow::NoLeader).status, BrokerStatus::Unknown);
+    }
+
+    #[test]
+    fn running_broker_may_need_thirty_seconds_to_respond() {
+        for leader in [FETCHES, LeaderRow::NoLeader] {
+            let mut simulation = BrokerSimulation::of(&[101, 102, 103]);
+            for _ in 0..2 {
+                simulation.observe(1, 'a', "uu", leader);
+                assert_eq!(simulation.observe(30, 's', "uu", leader).status, BrokerStatus::Unfenced);
+            }
+            assert_eq!(simulation.observe(1, 's', "uu", leader).status, BrokerStatus::Frozen);
+        }
     }
 
     #[test]

@@ -384,6 +384,7 @@ mod tests {
                 at: at(second),
                 own_listener: ListenerState::HasMetadata,
                 applied_offset: Some(99),
+                response_times: None,
                 listed_as_unfenced: vec![false, false],
             });
             evaluator.record_partitions(broker_partitions(second, partition(7, &[101, 102, 103], in_sync)));

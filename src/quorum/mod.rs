@@ -1,9 +1,10 @@
 //! The controller quorum: how it is observed, what its state is, and whether this node may stop now.
 
+mod timeline;
+mod response_times;
 mod status;
 mod observation;
 mod node_config;
-mod timeline;
 mod fetch_times;
 mod voters;
 mod vital_signs;
@@ -51,6 +52,7 @@ pub use pollers::{BrokerPoller, ControllerEndpoint, QuorumPoller, dial_controlle
 pub use quorum_state::describe_voter;
 pub use release::{QueriedPeers, may_release};
 pub use replication::{IncomingReplicas, MeasuredSize, ReplicationHistory, ReplicationObservation};
+pub use response_times::ResponseTimes;
 pub use shutdown::{ShutdownPhase, ShutdownTimeouts};
 pub use startup::log_dirs::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};

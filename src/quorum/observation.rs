@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use crate::kafka::{NodeId, QuorumInfo};
+use crate::quorum::response_times::ResponseTimes;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumObservation {
@@ -75,6 +76,7 @@ pub struct BrokerObservation {
     pub own_listener: ListenerState,
     /// The highest metadata offset that it has applied, if it reports one (`finalized_features_epoch`).
     pub applied_offset: Option<i64>,
+    pub response_times: Option<ResponseTimes>,
     /// Whether each other broker that responded lists this one as unfenced (DescribeCluster 2).
     pub listed_as_unfenced: Vec<bool>,
 }

@@ -13,11 +13,15 @@ use tokio::time::Instant;
 
 use crate::base::network::{DialError, connect_tcp};
 use crate::base::{error_chain, steady_now};
-use crate::kafka::{ApiVersions, ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo};
+use crate::kafka::{
+    ApiVersions, CLIENT_TIMEOUT, ConnectionError, Endpoint, ListedBroker, NodeId, QuorumInfo, RepeatedRequest,
+    SendRequest,
+};
 use crate::quorum::fetch_times::FetchTimes;
 use crate::quorum::observation::{
     BrokerObservation, ControllerResponse, ListenerState, QueriedController, QuorumObservation,
 };
+use crate::quorum::response_times::ResponseTimes;
 
 #[derive(Debug, Clone)]
 pub struct ControllerEndpoint {
@@ -30,9 +34,9 @@ pub struct ControllerEndpoint {
 #[derive(Default)]
 pub struct QuorumPoller {
     /// By the index of the controller.
-    controllers: BTreeMap<usize, PersistentConnection<ControllerResponse>>,
+    controllers: BTreeMap<usize, PersistentConnection<QuorumInfo, ControllerResponse>>,
     /// The broker that has forwarded the last request to the leader, while this node does not reach the leader itself.
-    forwarding_broker: Option<(NodeId, Endpoint, PersistentConnection<ControllerResponse>)>,
+    forwarding_broker: Option<(NodeId, Endpoint, PersistentConnection<QuorumInfo, ControllerResponse>)>,
     fetch_times: FetchTimes,
     /// The index of the last leader that responded.
     leader: Option<usize>,
@@ -41,21 +45,19 @@ pub struct QuorumPoller {
 }
 
 /// Observes this broker repeatedly: its own listener, and how peer brokers list it.
-#[derive(Default)]
 pub struct BrokerPoller {
     /// The result is the state of the listener, and the applied metadata offset.
-    own_listener: PersistentConnection<(ListenerState, Option<i64>)>,
+    own_listener: PersistentConnection<ApiVersions, (ListenerState, Option<i64>)>,
     /// The result is whether the peer lists this broker as unfenced; `None` if it returned no list.
-    peers: BTreeMap<NodeId, PersistentConnection<Option<bool>>>,
+    peers: BTreeMap<NodeId, PersistentConnection<Vec<ListedBroker>, Option<bool>>>,
 }
 
-/// A connection to one Kafka node, which is opened when it is needed. `T` is the result of a query.
+/// A connection to one Kafka node, which is opened when it is needed. `R` is a response, and `T` its evaluation.
 ///
 /// A connection that breaks is opened again at once. If it cannot be opened there is a pause, which grows each time;
 /// until it ends, the last result is repeated.
-#[derive(Default)]
-struct PersistentConnection<T> {
-    connection: Option<KafkaConnection>,
+struct PersistentConnection<R, T> {
+    request: RepeatedRequest<R>,
     pause: Option<ReconnectPause<T>>,
 }
 
@@ -69,6 +71,10 @@ struct ReconnectPause<T> {
 /// rejects this agent does not fill up.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(4);
+
+/// A controller's queue has no requests of producers, and its peers give up after 2 s (`controller.quorum.request.timeout.ms`).
+/// This leaves time for a handshake on a busy machine.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl QuorumPoller {
     /// Queries this node's own controller, the last leader, and those that rejected this agent. The others are queried
@@ -97,12 +103,10 @@ impl QuorumPoller {
             let mut queries = JoinSet::new();
             for (index, controller) in controllers.iter().enumerate().filter(|(index, _)| indexes.contains(index)) {
                 let endpoint = controller.endpoint.clone();
-                let mut connection = self.controllers.remove(&index).unwrap_or_default();
+                let mut connection = self.controllers.remove(&index).unwrap_or_else(quorum_connection);
                 let classify = move |result| classify_controller(result, own_index == Some(index));
-                queries.spawn(async move {
-                    let request = KafkaConnection::describe_quorum;
-                    (index, connection.query(&endpoint, deadline, request, classify).await, connection)
-                });
+                queries
+                    .spawn(async move { (index, connection.query(&endpoint, deadline, classify).await, connection) });
             }
             for (index, response, connection) in queries.join_all().await {
                 self.controllers.insert(index, connection);
@@ -140,10 +144,10 @@ impl QuorumPoller {
             return;
         }
         let (node_id, endpoint, mut connection) =
-            former.unwrap_or_else(|| (next_broker.0, next_broker.1.clone(), PersistentConnection::default()));
+            former.unwrap_or_else(|| (next_broker.0, next_broker.1.clone(), quorum_connection()));
         let classify = |result| classify_controller(result, false);
         let deadline = Instant::now() + within;
-        let response = connection.query(&endpoint, deadline, KafkaConnection::describe_quorum, classify).await;
+        let response = connection.query(&endpoint, deadline, classify).await;
         if response.leader_info().is_some() {
             let address = endpoint.address.clone();
             observation.controllers.push(QueriedController { node_id: Some(node_id), address, response });
@@ -161,6 +165,13 @@ impl QuorumPoller {
     }
 }
 
+impl Default for BrokerPoller {
+    fn default() -> Self {
+        let own_listener = PersistentConnection::new(CLIENT_TIMEOUT, |broker| Box::pin(broker.api_versions()));
+        Self { own_listener, peers: BTreeMap::new() }
+    }
+}
+
 impl BrokerPoller {
     /// Queries this broker's own inter-broker listener, and `peers` for how they list it. Ends `within` that time.
     pub async fn observe(
@@ -175,19 +186,17 @@ impl BrokerPoller {
         self.peers.retain(|one, _| peers.iter().any(|(peer, _)| peer == one));
         let mut queries = JoinSet::new();
         for (peer, endpoint) in peers.iter().cloned() {
-            let mut connection = self.peers.remove(&peer).unwrap_or_default();
+            let mut connection = self.peers.remove(&peer).unwrap_or_else(listing_connection);
             queries.spawn(async move {
                 let classify = |result: Result<Vec<ListedBroker>, ConnectionError>| {
                     Some(result.ok()?.iter().any(|one| one.node_id == node_id && !one.is_fenced))
                 };
-                let listed = connection.query(&endpoint, deadline, KafkaConnection::describe_cluster, classify).await;
+                let listed = connection.query_or_take_late(&endpoint, deadline, classify).await;
                 (peer, connection, listed)
             });
         }
         let (own_listener, applied_offset) = match own_listener {
-            Some(endpoint) => {
-                self.own_listener.query(endpoint, deadline, KafkaConnection::api_versions, classify_own_listener).await
-            }
+            Some(endpoint) => self.own_listener.query_or_take_late(endpoint, deadline, classify_own_listener).await,
             None => (ListenerState::Unknown, None),
         };
         let mut listed_as_unfenced = Vec::new();
@@ -195,56 +204,58 @@ impl BrokerPoller {
             self.peers.insert(peer, connection);
             listed_as_unfenced.extend(listed);
         }
-        BrokerObservation { at, own_listener, applied_offset, listed_as_unfenced }
+        let response_times = ResponseTimes::of(self.own_listener.request.response_times());
+        BrokerObservation { at, own_listener, applied_offset, response_times, listed_as_unfenced }
     }
 }
 
-impl<T: Clone> PersistentConnection<T> {
-    /// Sends a request to `endpoint`, and evaluates the response or the error with `classify`. Ends at `deadline`.
-    async fn query<R>(
+impl<R: Send + 'static, T: Clone> PersistentConnection<R, T> {
+    fn new(timeout: Duration, send: SendRequest<R>) -> Self {
+        Self { request: RepeatedRequest::new(timeout, send), pause: None }
+    }
+
+    /// As [`Self::query`]. If no response comes in time, one that has arrived since the last query counts.
+    async fn query_or_take_late(
         &mut self,
         endpoint: &Endpoint,
         deadline: Instant,
-        request: impl AsyncFn(&mut KafkaConnection) -> Result<R, ConnectionError>,
-        classify: impl Fn(Result<R, ConnectionError>) -> T,
+        classify: impl FnOnce(Result<R, ConnectionError>) -> T,
     ) -> T {
-        if let Some(mut connection) = self.connection.take() {
-            connection.deadline = deadline;
-            match request(&mut connection).await {
-                // Kafka also closes connections without an error: when it stops, and after ten idle minutes.
-                Err(ConnectionError::ConnectionClosed { .. }) => {}
-                result => return self.evaluate(Some(connection), result, classify),
-            }
-        }
+        let late = self.request.take_late_response();
+        let classify_newest = |result| match (result, late) {
+            (Err(ConnectionError::ResponseTimedOut { .. }), Some(late)) => classify(Ok(late)),
+            (result, _) => classify(result),
+        };
+        self.query(endpoint, deadline, classify_newest).await
+    }
+
+    /// Queries `endpoint`, and evaluates the response or the error with `classify`. Ends at `deadline`.
+    async fn query(
+        &mut self,
+        endpoint: &Endpoint,
+        deadline: Instant,
+        classify: impl FnOnce(Result<R, ConnectionError>) -> T,
+    ) -> T {
         if let Some(pause) = self.pause.as_ref().filter(|pause| Instant::now() < pause.until) {
             return pause.last_result.clone();
         }
-        match KafkaConnection::open(endpoint, deadline).await {
-            Ok(mut connection) => {
-                let result = request(&mut connection).await;
-                self.evaluate(Some(connection), result, classify)
-            }
-            Err(error) => self.evaluate(None, Err(error), classify),
-        }
-    }
 
-    /// Keeps a connection on which a response came, even if that is an error response. Otherwise a pause begins.
-    fn evaluate<R>(
-        &mut self,
-        connection: Option<KafkaConnection>,
-        result: Result<R, ConnectionError>,
-        classify: impl Fn(Result<R, ConnectionError>) -> T,
-    ) -> T {
-        let is_usable = result.as_ref().err().is_none_or(ConnectionError::is_rejection);
-        self.connection = connection.filter(|_| is_usable);
-        let result = classify(result);
+        let result = classify(self.request.query(endpoint, deadline).await);
         let last_pause = self.pause.take();
-        if self.connection.is_none() {
+        if !self.request.is_connected() {
             let length = last_pause.map_or(FIRST_PAUSE, |pause| pause.length.saturating_mul(2).min(MAX_PAUSE));
             self.pause = Some(ReconnectPause { until: Instant::now() + length, length, last_result: result.clone() });
         }
         result
     }
+}
+
+fn quorum_connection() -> PersistentConnection<QuorumInfo, ControllerResponse> {
+    PersistentConnection::new(CONTROLLER_TIMEOUT, |node| Box::pin(node.describe_quorum()))
+}
+
+fn listing_connection() -> PersistentConnection<Vec<ListedBroker>, Option<bool>> {
+    PersistentConnection::new(CLIENT_TIMEOUT, |broker| Box::pin(broker.describe_cluster()))
 }
 
 /// Connects to each controller and sends nothing, for an agent that cannot query them because of `obstacle`. That shows

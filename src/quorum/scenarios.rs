@@ -462,7 +462,8 @@ proptest! {
                 at: at(second),
                 own_listener: ListenerState::Unknown,
                 applied_offset: None,
-                listed_as_unfenced: Vec::new(),
+                response_times: None,
+listed_as_unfenced: Vec::new(),
             });
             prop_assert!(evaluator.broker.as_ref().unwrap().since <= at(second));
         }

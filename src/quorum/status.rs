@@ -11,6 +11,7 @@ use crate::base::reporting::open_enum::OpenEnum;
 use crate::base::reporting::{BoundedText, ReasonText, json_format, open_enum};
 use crate::base::{ClockStep, Reason, named_enum};
 use crate::kafka::{NodeId, Uuid};
+use crate::quorum::response_times::ResponseTimes;
 
 /// The quorum as this node observes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,6 +138,8 @@ pub struct BrokerEvaluation {
     pub since: SystemTime,
     /// Records between the last one that it has applied and the high watermark.
     pub metadata_lag: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response_times: Option<ResponseTimes>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -54,7 +54,7 @@ fn quorum(state: QuorumState, seconds_ago: u64, letters: &str) -> QuorumEvaluati
 }
 
 fn broker(status: BrokerStatus) -> BrokerEvaluation {
-    BrokerEvaluation { status, message: String::new(), since: at(0), metadata_lag: None }
+    BrokerEvaluation { status, message: String::new(), since: at(0), metadata_lag: None, response_times: None }
 }
 
 /// The partition of broker 101, with these replicas in sync.

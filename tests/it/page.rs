@@ -104,6 +104,7 @@ fn healthy_snapshot() -> Snapshot {
         message: "brokers 0 and 2 list it, and it is 0 records behind".to_owned(),
         since: at(-3 * DAY),
         metadata_lag: Some(0),
+        response_times: None,
     });
     snapshot.startup = Some(StartupProgress { formatted: true, metadata_applied: true, recovery: None });
     snapshot.stop = Some(StopDecision {
@@ -191,6 +192,7 @@ fn starting_snapshot() -> Snapshot {
         message: "no process listens at 10.0.0.7:9092 yet".to_owned(),
         since: at(-20),
         metadata_lag: None,
+        response_times: None,
     });
     let recovery = Some(LogRecovery { recovered_partitions: 1_312, all_partitions: 4_096 });
     snapshot.startup = Some(StartupProgress { formatted: true, metadata_applied: false, recovery });

@@ -12,6 +12,7 @@ use std::{fmt, io};
 
 use aws_lc_rs::rand;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
@@ -64,6 +65,9 @@ pub struct KafkaConnection {
     versions: Option<ApiVersions>,
 }
 
+/// How long Kafka's clients wait for a response by default (`request.timeout.ms`).
+pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Opens a connection for a single DescribeQuorum request. `deadline` includes the DNS lookup.
 pub async fn describe_quorum(endpoint: &Endpoint, deadline: Instant) -> Result<QuorumInfo, ConnectionError> {
     let mut connection = KafkaConnection::open(endpoint, deadline).await?;
@@ -89,8 +93,17 @@ impl KafkaConnection {
     ///
     /// In TLS 1.3 a server that rejects the client's leaf reports it only instead of its first response.
     pub async fn open(endpoint: &Endpoint, deadline: Instant) -> Result<Self, ConnectionError> {
+        let stream = connect_tcp(&endpoint.address, deadline).await?;
+        Self::establish(stream, endpoint, deadline).await
+    }
+
+    /// The part of [`Self::open`] that needs Kafka's threads: the handshake and the login.
+    pub(super) async fn establish(
+        stream: TcpStream,
+        endpoint: &Endpoint,
+        deadline: Instant,
+    ) -> Result<Self, ConnectionError> {
         let address = endpoint.address.clone();
-        let stream = connect_tcp(&address, deadline).await?;
         let (stream, presented): (Box<dyn ByteStream>, PresentedCertificates) = match &endpoint.tls {
             None => (Box::new(stream), PresentedCertificates::default()),
             Some(tls) => {

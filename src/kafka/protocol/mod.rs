@@ -25,3 +25,4 @@ pub(super) mod endpoint;
 pub(super) mod access;
 pub(super) mod connection_error;
 pub(super) mod connection;
+pub(super) mod repeated_request;

@@ -185,6 +185,7 @@ fn observe(
             at,
             own_listener,
             applied_offset: None,
+            response_times: None,
             listed_as_unfenced: vec![],
         });
     }

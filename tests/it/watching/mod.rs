@@ -2,6 +2,7 @@
 
 mod model;
 mod peers;
+mod late_responses;
 
 use std::net::TcpListener;
 use std::sync::mpsc;
