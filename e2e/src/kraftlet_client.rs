@@ -111,6 +111,7 @@ impl KraftletClient {
                 listener: (*address).to_owned(),
                 endpoint: Endpoint { login: None, ..self.endpoint(address)? },
                 handshakes: HANDSHAKES,
+                extra_time: Duration::ZERO,
                 expected: ExpectedLeaf {
                     leaf: self.leaf,
                     issuers: Vec::new(),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustls::ServerConfig;
 use tokio::sync::watch;
@@ -133,6 +133,11 @@ impl NodeState {
 }
 
 impl SidecarContext {
+    /// What to add to the timeout of a request to this node's broker, which may be busy.
+    pub(crate) fn extra_time(&self) -> Duration {
+        self.publisher.latest().response_times().extra_time()
+    }
+
     /// Whether other means have configured Kafka, so that the agent has no settings.
     pub(crate) fn is_attached(&self) -> bool {
         self.inputs.is_none()

@@ -20,12 +20,16 @@ use crate::reload::AttachedNode;
 pub(crate) async fn check(agent: &AttachedAgent) -> DoctorReport {
     let pod = agent.pod.as_str();
     let mut report = DoctorReport::default();
-    let mut node_id = None;
-    match reload::read_node(&agent.server_properties, agent.kafka_version) {
+    let node = reload::read_node(&agent.server_properties, agent.kafka_version);
+    let node_id = node.as_ref().ok().map(|node| node.node.node_id);
+    let target = AgentTarget::Direct(agent.read_address().to_string());
+    let responses = [query_agent(pod.to_owned(), node_id, target, QUERY_TIMEOUT).await];
+
+    match node {
         Ok(node) => {
-            node_id = Some(node.node.node_id);
             check_files(pod, &node, &mut report);
-            let (handshakes, unchecked) = handshakes::check_attached_listeners(pod, &node).await;
+            let (handshakes, unchecked) =
+                handshakes::check_attached_listeners(pod, &node, agents::extra_time(&responses)).await;
             report.add_checks(handshakes.len(), listeners::evaluate(&handshakes, SystemTime::now()));
             report.all.extend(unchecked);
         }
@@ -35,8 +39,6 @@ pub(crate) async fn check(agent: &AttachedAgent) -> DoctorReport {
                 .add_check([properties.critical(error.reason(), error_chain(&error)).with_next(NextCommand::Describe)]);
         }
     }
-    let target = AgentTarget::Direct(agent.read_address().to_string());
-    let responses = [query_agent(pod.to_owned(), node_id, target, QUERY_TIMEOUT).await];
     let now = SystemTime::now();
     report.add_checks(2, agents::check_agents(&responses, &report.all, now));
     log_recovery::check_recovery(&agents::snapshots(&responses), &mut report.all);

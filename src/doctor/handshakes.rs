@@ -18,7 +18,7 @@ use crate::program::CommandError;
 use crate::reload::{AttachedCertificate, AttachedNode, ListenerHandshake};
 use crate::{pki, program, reload};
 
-/// A handshake takes milliseconds, and some hundred on a busy machine.
+/// A handshake takes milliseconds, and some hundred on a busy machine. A busy broker gets `extra_time` on top.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Limits open files and CPU load.
@@ -28,6 +28,7 @@ const MAX_CONCURRENT: usize = 32;
 pub(crate) async fn check_listeners(
     node_files: &[NodeFiles<'_>],
     all: &[ClusterNode],
+    extra_time: Duration,
 ) -> Result<(Vec<HandshakeResult>, Vec<DoctorFinding>), CommandError> {
     let mut planned = Vec::new();
     for local in node_files {
@@ -35,7 +36,15 @@ pub(crate) async fn check_listeners(
         for bound in &local.channels.listeners {
             if let Some(listener) = cluster.listeners.iter().find(|one| one.name == bound.name.as_str()) {
                 let host = bound.tls_name.as_ref().map_or_else(|| bound.host.clone(), Host::to_string);
-                planned.push(plan_handshake(local, &local.pod, listener, &host, bound.address(), Some(local)));
+                planned.push(plan_handshake(
+                    local,
+                    &local.pod,
+                    listener,
+                    &host,
+                    bound.address(),
+                    Some(local),
+                    extra_time,
+                ));
             }
         }
         // Only listeners that nodes use among themselves. The address of a client listener may be a load balancer,
@@ -47,7 +56,7 @@ pub(crate) async fn check_listeners(
             for listener in cluster.listeners_of(peer).filter(is_connected) {
                 let (host, port) = cluster.address(peer, listener)?;
                 let (pod, address) = (peer.pod.to_string(), host_port(&host, port));
-                planned.push(plan_handshake(local, &pod, listener, &host, address, peer_files));
+                planned.push(plan_handshake(local, &pod, listener, &host, address, peer_files, extra_time));
             }
         }
     }
@@ -60,6 +69,7 @@ pub(crate) async fn check_listeners(
 pub(crate) async fn check_attached_listeners(
     pod: &str,
     node: &AttachedNode,
+    extra_time: Duration,
 ) -> (Vec<HandshakeResult>, Vec<DoctorFinding>) {
     let mut planned = Vec::new();
     let mut unchecked = Vec::new();
@@ -81,7 +91,7 @@ pub(crate) async fn check_attached_listeners(
             continue;
         }
         let endpoint = Endpoint { address: listener.address(), tls, login: None };
-        planned.push(handshake(pod.to_owned(), pod.to_owned(), name.to_owned(), endpoint, installed_leaf));
+        planned.push(handshake(pod.to_owned(), pod.to_owned(), name.to_owned(), endpoint, installed_leaf, extra_time));
     }
     (program::run_concurrently(MAX_CONCURRENT, planned).await, unchecked)
 }
@@ -95,6 +105,7 @@ fn plan_handshake(
     host: &str,
     address: String,
     pod_files: Option<&NodeFiles<'_>>,
+    extra_time: Duration,
 ) -> Result<impl Future<Output = HandshakeResult> + use<>, Box<DoctorFinding>> {
     let stores = local.stores_of(listener).filter(|_| listener.security_protocol.has_tls());
     let tls = stores.and_then(|stores| EndpointTls::new(stores.client.clone()?, host));
@@ -104,7 +115,7 @@ fn plan_handshake(
     let installed = pod_files.and_then(|files| files.stores_of(listener)?.bundle.as_ref());
     let installed_leaf = installed.map(|bundle| bundle.leaf().fingerprint());
     let endpoint = Endpoint { address, tls, login: None };
-    Ok(handshake(local.pod.clone(), pod.to_owned(), listener.name.clone(), endpoint, installed_leaf))
+    Ok(handshake(local.pod.clone(), pod.to_owned(), listener.name.clone(), endpoint, installed_leaf, extra_time))
 }
 
 async fn handshake(
@@ -113,8 +124,9 @@ async fn handshake(
     listener: String,
     endpoint: Endpoint,
     installed_leaf: Option<Fingerprint>,
+    extra_time: Duration,
 ) -> HandshakeResult {
-    let (presented, response) = reload::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await;
+    let (presented, response) = reload::handshake(&endpoint, Instant::now() + HANDSHAKE_TIMEOUT + extra_time).await;
     let observation = ListenerHandshake::new(&presented, response);
     let leaf = presented.certificates().ok().and_then(|chain| chain.into_iter().next());
     HandshakeResult { client_pod, pod, listener, observation, leaf, installed_leaf }

@@ -1,4 +1,4 @@
-//! One observation of the cluster: first the files, then all listeners, controllers and agents concurrently, then
+//! One observation of the cluster: first the files and the agents, then all listeners and controllers concurrently, then
 //! the engines' reports.
 //!
 //! This file does I/O.
@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::base::ReportedError;
 use crate::base::disk::{FileContent, device_name};
 use crate::diagnosis::DoctorFinding;
-use crate::doctor::checks::agents::AgentReport;
+use crate::doctor::checks::agents::{AgentReport, extra_time};
 use crate::doctor::checks::engine::EngineReport;
 use crate::doctor::checks::listeners::HandshakeResult;
 use crate::doctor::checks::quorum::reported_state;
@@ -43,9 +43,9 @@ impl<'a> ClusterObservation<'a> {
     pub(crate) async fn observe(nodes: &'a DoctorNodes, engine_jar: Option<&Path>) -> Result<Self, CommandError> {
         let node_files = nodes.local.iter().map(|settings| NodeFiles::read(&settings.inputs));
         let node_files: Vec<NodeFiles<'a>> = node_files.collect::<Result<_, _>>()?;
-        let (handshakes, agents, quorum, denials) = tokio::join!(
-            handshakes::check_listeners(&node_files, &nodes.all),
-            agents::query_agents(nodes),
+        let agents = agents::query_agents(nodes).await?;
+        let (handshakes, quorum, denials) = tokio::join!(
+            handshakes::check_listeners(&node_files, &nodes.all, extra_time(&agents)),
             quorum::observe(&node_files),
             authorization::denied_requests(&node_files)
         );
@@ -60,7 +60,7 @@ impl<'a> ClusterObservation<'a> {
             handshakes,
             unchecked,
             denials,
-            agents: agents?,
+            agents,
             quorum,
             release_jar: node::read_jar(engine_jar).map(FileContent::new),
         })

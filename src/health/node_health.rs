@@ -9,7 +9,7 @@ use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::NodeId;
-use crate::quorum::QuorumState;
+use crate::quorum::{QuorumState, ResponseTimes};
 
 /// The health of several nodes is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +67,11 @@ impl Snapshot {
     /// The conditions for which `init` would refuse to start a new pod of this node.
     pub fn start_refusals(&self) -> impl Iterator<Item = &HealthCondition> {
         self.conditions.iter().filter(|condition| START_REFUSALS.iter().any(|reason| condition.reason == *reason))
+    }
+
+    /// Zero if the node has no broker that has responded.
+    pub fn response_times(&self) -> ResponseTimes {
+        self.broker.as_ref().and_then(|broker| broker.response_times).unwrap_or_default()
     }
 
     /// Why the broker serves no new clients on a listener.

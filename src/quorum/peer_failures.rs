@@ -2,6 +2,7 @@
 //!
 //! A JVM with a full heap responds between its pauses, and a drain asks until it gets a yes. The failures around a restart
 //! count as one, so a rolling update does not wait. Those of all peers at once show a busy machine here, and do not count.
+//! Nor does the late response of a busy peer.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -51,7 +52,7 @@ impl PeerFailures {
                 link.failure = series.instability(now);
             } else if let Some(series) = self.0.get_mut(&link.node_id) {
                 let is_down = link.has_reason(&[Reason::KafkaNotRunning]);
-                if is_down || is_any_reached {
+                if is_down || (is_any_reached && !link.has_reason(&[Reason::KafkaSlow])) {
                     series.add_failure(is_down, now);
                 }
             }

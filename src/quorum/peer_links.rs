@@ -49,6 +49,7 @@ const FAULTS_OF_NODE: &[Reason] = &[
     Reason::KafkaNotRunning,
     Reason::BrokerFenced,
     Reason::BrokerFrozen,
+    Reason::KafkaSlow,
     Reason::NodeUnstable,
     Reason::ListenerNotResponding,
 ];

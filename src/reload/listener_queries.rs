@@ -32,6 +32,8 @@ pub struct ListenerCheck {
     /// How many handshakes in a row must present the new leaf: each network thread reloads its stores separately.
     pub handshakes: usize,
     pub expected: ExpectedLeaf,
+    /// Added to the limit for one handshake, for a busy broker.
+    pub extra_time: Duration,
 }
 
 /// The limit for one handshake, within the deadline for all. A network thread that hangs is tested again by a later
@@ -65,7 +67,7 @@ pub async fn verify_listeners(checks: &[ListenerCheck], deadline: Instant) -> Ve
         sleep_until(next).await;
         let unverified = checks.iter().cloned().zip(&mut reports).filter(|(_, report)| is_unverified(report));
         let (again, old_reports): (Vec<ListenerCheck>, Vec<&mut ListenerReport>) = unverified.unzip();
-        let has_time = Instant::now() + HANDSHAKE_TIMEOUT <= deadline;
+        let has_time = again.iter().all(|check| Instant::now() + HANDSHAKE_TIMEOUT + check.extra_time <= deadline);
         for (previous, report) in old_reports.into_iter().zip(verify_once(&again, deadline).await) {
             // A handshake that the deadline interrupts shows nothing, so the previous result stays.
             if has_time || !matches!(report.verdict, ListenerVerdict::TimedOut(_)) {
@@ -93,13 +95,14 @@ pub async fn verify_once(checks: &[ListenerCheck], deadline: Instant) -> Vec<Lis
 /// One handshake and, if it presents the new leaf, the remaining ones. The first that does not ends the check.
 async fn verify_listener(check: &ListenerCheck, deadline: Instant) -> ListenerVerdict {
     let endpoint = Arc::new(check.endpoint.clone());
-    let mut handshakes = vec![observe_handshake(&endpoint, deadline).await];
+    let limit = HANDSHAKE_TIMEOUT + check.extra_time;
+    let mut handshakes = vec![observe_handshake(&endpoint, limit, deadline).await];
     let mut remaining = check.handshakes.saturating_sub(1);
     let mut running = JoinSet::new();
     while verify::evaluate(&check.expected, &handshakes) == ListenerVerdict::Served {
         while remaining > 0 && running.len() < PARALLEL_HANDSHAKES {
             let endpoint = Arc::clone(&endpoint);
-            running.spawn(async move { observe_handshake(&endpoint, deadline).await });
+            running.spawn(async move { observe_handshake(&endpoint, limit, deadline).await });
             remaining -= 1;
         }
         // Tasks are cancelled only together with this one.
@@ -109,8 +112,8 @@ async fn verify_listener(check: &ListenerCheck, deadline: Instant) -> ListenerVe
     verify::evaluate(&check.expected, &handshakes)
 }
 
-async fn observe_handshake(endpoint: &Endpoint, deadline: Instant) -> ListenerHandshake {
-    let (presented, response) = handshake(endpoint, deadline.min(Instant::now() + HANDSHAKE_TIMEOUT)).await;
+async fn observe_handshake(endpoint: &Endpoint, limit: Duration, deadline: Instant) -> ListenerHandshake {
+    let (presented, response) = handshake(endpoint, deadline.min(Instant::now() + limit)).await;
     ListenerHandshake::new(&presented, response)
 }
 

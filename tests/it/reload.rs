@@ -48,6 +48,7 @@ fn check(address: String, tls: &EndpointTls, expected: &ExpectedLeaf) -> Listene
         listener: "INTERNAL".to_owned(),
         endpoint: Endpoint { address, tls: Some(tls.clone()), login: None },
         handshakes: 6,
+        extra_time: Default::default(),
         expected: expected.clone(),
     }
 }

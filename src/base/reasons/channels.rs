@@ -100,6 +100,11 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// begins the recovery again.
     KafkaNotRunning,
 
+    /// The broker responds, but requests wait in its queue. It stays ready while it responds within 30 s.
+    ///
+    /// Check its load, its CPU and its disks. Add brokers, or set quotas for clients. A restart moves the load to the other brokers.
+    KafkaSlow,
+
     /// Kafka started before the agent, so the certificate in use is not known.
     ///
     /// Restart Kafka before the time that `kubectl kraftlet status` shows.

@@ -4,7 +4,7 @@
 //! out, and so are all conditions of the quorum if a finding has its state.
 
 use std::ops::Range;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::agent_api::AgentError;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
@@ -37,6 +37,7 @@ const STATUS_CHECKS: &[StatusCheck] = &[
     |pod, snapshot, _| membership::check_unfinished_changes(pod, snapshot),
     |pod, snapshot, _| ca_rotation::evaluate(pod, snapshot),
     expired_ca::evaluate,
+    |pod, snapshot, _| slow_broker(pod, snapshot).into_iter().collect(),
 ];
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -65,6 +66,11 @@ pub fn check_agents(all: &[AgentReport], known: &[DoctorFinding], now: SystemTim
 /// The status of each agent that responds.
 pub fn snapshots(all: &[AgentReport]) -> Vec<&Snapshot> {
     all.iter().filter_map(|report| report.status.as_ref().ok()).collect()
+}
+
+/// What to add to the timeout of a request, for the busiest broker.
+pub(crate) fn extra_time(all: &[AgentReport]) -> Duration {
+    snapshots(all).iter().map(|snapshot| snapshot.response_times().extra_time()).max().unwrap_or_default()
 }
 
 /// The findings about nodes that their agents do not report as healthy, if `known` has only warnings. Otherwise the
@@ -119,6 +125,14 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         findings.push(found.with_evidence_lines(expired).with_next(NextCommand::Status));
     }
     findings
+}
+
+fn slow_broker(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {
+    let broker = snapshot.broker.as_ref().filter(|broker| broker.status.may_serve())?;
+    let times = broker.response_times.filter(|times| times.is_slow())?;
+    let kafka = CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka");
+    let found = kafka.warning(Reason::KafkaSlow, format_args!("it is slow: {times}; check its load, CPU and disks"));
+    Some(found.with_next(NextCommand::Status))
 }
 
 /// The finding about an agent without a status.

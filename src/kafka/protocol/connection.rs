@@ -61,7 +61,7 @@ pub struct KafkaConnection {
     pub presented: PresentedCertificates,
     principal: KafkaPrincipal,
     correlation_id: i32,
-    /// Requested once.
+    /// From the last ApiVersions response.
     versions: Option<ApiVersions>,
 }
 
@@ -143,7 +143,9 @@ impl KafkaConnection {
 
     /// Every listener answers this request, even before a login.
     pub async fn api_versions(&mut self) -> Result<ApiVersions, ConnectionError> {
-        self.send_request(KafkaApi::API_VERSIONS, requests::encode_api_versions(), requests::decode_api_versions).await
+        let request = requests::encode_api_versions();
+        let versions = self.send_request(KafkaApi::API_VERSIONS, request, requests::decode_api_versions).await?;
+        Ok(self.versions.insert(versions).clone())
     }
 
     /// The same request with so many more bytes.
@@ -466,7 +468,7 @@ impl KafkaConnection {
 
     async fn common_version(&mut self, api: KafkaApi) -> Result<Option<KafkaApi>, ConnectionError> {
         if self.versions.is_none() {
-            self.versions = Some(self.api_versions().await?);
+            self.api_versions().await?;
         }
         Ok(self.versions.as_ref().and_then(|versions| versions.common_version(api)))
     }

@@ -58,6 +58,8 @@ pub struct PartitionQuery {
     /// Whether the settings do not list the broker, so that it may be removed if it has no replica.
     pub is_removable: bool,
     pub is_stopping: bool,
+    /// Added to each timeout, for a busy broker.
+    pub extra_time: Duration,
 }
 
 #[derive(Debug)]
@@ -233,7 +235,7 @@ impl PartitionReader {
         offset: i64,
         query: &PartitionQuery,
     ) -> Result<(), PartitionReadError> {
-        let mut connection = connect_at_offset(endpoint, offset).await?;
+        let mut connection = connect_at_offset(endpoint, offset, query.extra_time).await?;
         if self.topics.outdated.brokers {
             self.listed = connection.describe_cluster().await?;
             self.topics.outdated.brokers = false;
@@ -400,8 +402,12 @@ impl PartitionReadError {
 }
 
 /// Connects to a broker, and waits until it has applied all records before `offset`.
-async fn connect_at_offset(endpoint: &Endpoint, offset: i64) -> Result<KafkaConnection, PartitionReadError> {
-    let deadline = Instant::now() + CONNECT_TIMEOUT;
+async fn connect_at_offset(
+    endpoint: &Endpoint,
+    offset: i64,
+    extra_time: Duration,
+) -> Result<KafkaConnection, PartitionReadError> {
+    let deadline = Instant::now() + CONNECT_TIMEOUT + extra_time;
     let mut connection = KafkaConnection::open(endpoint, deadline).await?;
     while next_offset(&mut connection).await? < offset {
         if Instant::now() + 2 * POLL_INTERVAL >= deadline {
@@ -409,7 +415,7 @@ async fn connect_at_offset(endpoint: &Endpoint, offset: i64) -> Result<KafkaConn
         }
         sleep(POLL_INTERVAL).await;
     }
-    connection.allow(READ_TIMEOUT, REQUEST_TIMEOUT);
+    connection.allow(READ_TIMEOUT + extra_time, REQUEST_TIMEOUT + extra_time);
     Ok(connection)
 }
 

@@ -102,6 +102,7 @@ impl PartitionWatch {
             may_lead: evaluator.may_serve(),
             is_removable: !evaluator.config.brokers.contains(&broker),
             is_stopping,
+            extra_time: publisher.latest().response_times().extra_time(),
         };
         let mut reader = self.reader.take().unwrap_or_else(|| PartitionReader::new(broker));
         self.task.start(spawn_local(async move {

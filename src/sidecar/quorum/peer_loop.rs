@@ -100,7 +100,8 @@ impl PeerLoop {
     async fn query(&mut self, selected: &[ClusterNode]) -> Vec<NodeId> {
         let began = Instant::now();
         let began_at = steady_now();
-        let reports = self.queries.query(&self.context, selected).await;
+        let fetching = self.stop_check.borrow().fetching_nodes();
+        let reports = self.queries.query(&self.context, selected, &fetching).await;
         let responded = reports.stops.iter().map(|stop| stop.node_id).collect();
         self.queried_at = Some(began);
 

@@ -21,7 +21,7 @@ use crate::pki::is_unknown_ca;
 use crate::program::run_concurrently;
 use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer, VitalSigns};
 use crate::reload::ListenerPurpose;
-use crate::sidecar::quorum::listener_checks::ListenerChecks;
+use crate::sidecar::quorum::listener_checks::{BusyPeers, ListenerChecks};
 
 /// The result of one query of some peers. A peer that is down has only its link.
 #[derive(Debug, Default)]
@@ -46,6 +46,7 @@ pub(crate) struct PeerQueries {
     endpoints: ClusterEndpoints,
     listeners: ListenerChecks,
     failures: PeerFailures,
+    busy: BusyPeers,
 }
 
 type AgentResponse = Result<PeerStatus, AgentError>;
@@ -54,15 +55,24 @@ type AgentResponse = Result<PeerStatus, AgentError>;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PeerQueries {
-    pub(crate) async fn query(&mut self, context: &SidecarContext, peers: &[ClusterNode]) -> PeerReports {
+    /// `fetching` are the nodes that fetch from the leader of the quorum.
+    pub(crate) async fn query(
+        &mut self,
+        context: &SidecarContext,
+        peers: &[ClusterNode],
+        fetching: &BTreeSet<NodeId>,
+    ) -> PeerReports {
         self.endpoints.refresh(context);
         let queried_at = steady_now();
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let node_ids: Vec<NodeId> = peers.iter().map(|node| node.node_id).collect();
-        let (links, responses) = tokio::join!(
+        let (listeners, responses) = tokio::join!(
             self.listeners.check(&self.endpoints, &node_ids, deadline),
             query_agents(context, peers, deadline)
         );
+
+        self.update_busy_peers(&node_ids, &responses, fetching);
+        let links = self.listeners.evaluate(listeners, &self.busy).await;
         let mut reports = PeerReports { links, ..PeerReports::default() };
         for (node, response) in peers.iter().zip(responses) {
             match response {
@@ -77,6 +87,21 @@ impl PeerQueries {
             reports.exclude_silent_brokers();
         }
         reports
+    }
+
+    /// A busy peer keeps fetching metadata, and one that freezes does not.
+    fn update_busy_peers(
+        &mut self,
+        peers: &[NodeId],
+        responses: &[Result<AgentResponse, String>],
+        fetching: &BTreeSet<NodeId>,
+    ) {
+        for (node_id, response) in peers.iter().zip(responses) {
+            if let Ok(Ok(PeerStatus { broker: Some(broker), .. })) = response {
+                self.busy.insert(*node_id, broker.response_times.unwrap_or_default());
+            }
+        }
+        self.busy.retain(|node_id, times| times.is_busy() && fetching.contains(node_id));
     }
 }
 

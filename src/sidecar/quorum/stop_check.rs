@@ -3,7 +3,7 @@
 //!
 //! This file does I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use crate::base::steady_now;
@@ -77,6 +77,11 @@ impl StopCheck {
             || self.unknown.iter().any(|peer| peer.node_id == node_id)
             || self.evaluator.peer_with_loss == Some(node_id)
             || self.stops.get(&node_id).is_some_and(|stop| stop.phase != PeerShutdownPhase::NotAnnounced)
+    }
+
+    /// The nodes that had fetched within the fetch timeout when a leader last responded.
+    pub(crate) fn fetching_nodes(&self) -> BTreeSet<NodeId> {
+        self.evaluator.history.last_report.iter().flat_map(|report| report.fetched.keys().copied()).collect()
     }
 
     /// Whether all peers have to be queried every second.

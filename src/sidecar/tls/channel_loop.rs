@@ -43,8 +43,8 @@ const DISCONNECTED_INTERVAL: Duration = Duration::from_secs(2);
 /// For the handshakes with all listeners, which are made concurrently.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Well above the longest pause plus one observation.
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(90);
+/// Well above the longest pause plus one observation of a busy broker.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The note holds nothing secret. The next agent reads it, and people may.
 const NOTE_MODE: u32 = 0o644;
@@ -110,14 +110,16 @@ impl ChannelRound<'_> {
     async fn open_connection(&self) -> Option<KafkaConnection> {
         let (profile, bundle) = self.installed.first()?;
         let check = listener_checks(self.context, profile, bundle, None).ok()?.into_iter().next()?;
-        KafkaConnection::open(&check.endpoint, Instant::now() + HANDSHAKE_TIMEOUT).await.ok()
+        KafkaConnection::open(&check.endpoint, Instant::now() + HANDSHAKE_TIMEOUT + self.context.extra_time())
+            .await
+            .ok()
     }
 
     async fn perform_handshakes(&self) -> Vec<ListenerReport> {
         let all = self.installed.iter().map(|(profile, bundle)| listener_checks(self.context, profile, bundle, None));
         let all = all.filter_map(Result::ok).flatten();
         let checks: Vec<ListenerCheck> = all.map(|check| ListenerCheck { handshakes: 1, ..check }).collect();
-        reload::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT).await
+        reload::verify_once(&checks, Instant::now() + HANDSHAKE_TIMEOUT + self.context.extra_time()).await
     }
 
     fn record_handshakes(&self, reports: &[ListenerReport], observed: &mut ChannelObservations, now: SystemTime) {

@@ -82,7 +82,7 @@ impl RenewalExecutor {
     pub(crate) async fn verify(&self) -> Result<TaskResult, RenewalError> {
         let bundle = self.installed()?;
         let checks = listener_checks(&self.context, self.stores.profile(), &bundle, self.previous_leaf.get())?;
-        let deadline = Instant::now() + VERIFY_TIMEOUT;
+        let deadline = Instant::now() + VERIFY_TIMEOUT + self.context.extra_time();
         if self.context.engine_report.is_some() {
             // One connection has all engines of the node check their files. Until they have loaded them, handshakes
             // would only show the old leaf and cost CPU time.
@@ -170,6 +170,7 @@ pub(crate) fn listener_checks(
         listener: listener.name.to_string(),
         endpoint: Endpoint { login: None, ..context.endpoint(listener, Some(&client)) },
         handshakes: handshakes_per_thread * usize::try_from(listener.network_threads).unwrap_or(1),
+        extra_time: context.extra_time(),
         expected: ExpectedLeaf {
             leaf: leaf.fingerprint(),
             issuers: intermediates.iter().map(Certificate::fingerprint).collect(),

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::{BoundedText, HealthCondition};
 use kraftlet::health::Snapshot;
-use kraftlet::quorum::{BrokerStatus, PeerLink, StopFinding};
+use kraftlet::quorum::{BrokerStatus, PeerLink, ResponseTimes, StopFinding};
 
 use crate::doctor_pods::{
     POD, STATEFUL_SET, change_template, cluster, edit_pod, edit_status, findings, minutes_ago, warnings,
@@ -206,6 +206,18 @@ fn pod_that_is_down_comes_before_one_that_waits_for_it() {
     make_unready(&proxied, "events-2");
     fail_links(&proxied, &[(0, 2), (1, 2)], Reason::KafkaNotRunning, None);
     check_first(&proxied, "PodNotReady events-2: pod, events-0: pod: it is running but not ready");
+}
+
+#[test]
+fn busy_broker_is_slow_and_does_not_hang() {
+    let proxied = three_nodes();
+    let times = ResponseTimes { median: Duration::from_millis(1600), longest: Duration::from_millis(2700) };
+    edit_status(&proxied, "events-2", |snapshot| snapshot.broker.as_mut().unwrap().response_times = Some(times));
+    fail_links(&proxied, &[(0, 2), (1, 2)], Reason::KafkaSlow, None);
+
+    let first = findings(&proxied, 0).remove(0);
+    assert_eq!(first["subject"], "events-2: Kafka");
+    assert_eq!(first["cause"], "it is slow: a response takes 1.6 s, and up to 2.7 s; check its load, CPU and disks");
 }
 
 #[test]

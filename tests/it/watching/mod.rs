@@ -40,6 +40,7 @@ impl ModelAgent {
             may_lead: true,
             is_removable: false,
             is_stopping: false,
+            extra_time: Duration::ZERO,
         };
         Self { controller: cluster.listen(0), cluster, reader: PartitionReader::new(0.try_into().unwrap()), query }
     }

@@ -82,8 +82,8 @@ pub fn compare_links(
     let mut reached = BTreeSet::new();
     let mut failed = Vec::new();
     for (from, to, link) in reports {
-        // The target reports a silent listener itself.
-        match link.failure.as_ref().filter(|failure| failure.reason != Reason::ListenerNotResponding) {
+        let is_reported_by_target = link.has_reason(&[Reason::ListenerNotResponding, Reason::KafkaSlow]);
+        match link.failure.as_ref().filter(|_| !is_reported_by_target) {
             Some(failure) => failed.push(FailedLink::new(from, to, link, failure, pods, are_addresses_of_pods)),
             None if link.address.is_some() => drop(reached.insert(to.name())),
             // A dedicated controller reaches only the agent of a dedicated broker, and reports no address.
