@@ -34,6 +34,7 @@ pub(crate) mod effective_config;
 pub(crate) mod sibling_ca;
 pub(crate) mod replication;
 pub(crate) mod full_listener;
+pub(crate) mod saturated;
 pub(crate) mod forgotten_throttle;
 pub(crate) mod live_properties;
 pub(crate) mod retention;
@@ -102,6 +103,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         why_ended::cases(),
         replication::cases(),
         full_listener::cases(),
+        saturated::cases(),
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),

@@ -66,6 +66,14 @@ impl TestCluster {
         cluster.with_new_settings(spec)
     }
 
+    /// As [`Self::from_spec`], unless `KRAFTLET_FAULT_BINARY` has the path of another binary, such as an earlier release.
+    pub fn for_faults(testbed: &Testbed, folder: &Path, spec: &ClusterSpec) -> Result<Self> {
+        match std::env::var_os("KRAFTLET_FAULT_BINARY") {
+            Some(binary) => Self::of_binary(testbed, folder, spec, binary.into()),
+            None => Self::from_spec(testbed, folder, spec),
+        }
+    }
+
     fn with_new_settings(mut self, spec: &ClusterSpec) -> Result<Self> {
         let mut command = self.programs.command(&["new-cluster", "--name", "demo", "--local"]);
         command.arg(&self.folder).args(spec.flags());

@@ -2,7 +2,6 @@
 //! the history has from Kafka.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, Command, Stdio};
@@ -14,12 +13,11 @@ use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
 
-use crate::cache::{TestCache, hash_of};
+use crate::cache::TestCache;
 use crate::faults::history::Observation;
-use crate::machine::jdk::OLDEST_JAVA;
-use crate::process::{ChildProcess, append_to, output_of};
+use crate::process::{ChildProcess, append_to};
 use crate::testbed::release::KafkaRelease;
-use crate::{repository, wait};
+use crate::wait;
 
 #[derive(Debug)]
 pub struct HistoryClient {
@@ -32,14 +30,7 @@ pub const CLASS: &str = "HistoryClient";
 
 /// The file `HistoryClient.class`. It needs [`KafkaRelease::class_path`] too.
 pub fn class_file(cache: &TestCache, release: &KafkaRelease) -> Result<PathBuf> {
-    let source = repository().join(format!("e2e/java/src/{CLASS}.java"));
-    let key = format!("history-client-{}", hash_of(&[&fs::read(&source)?, release.class_path().as_bytes()]));
-    let folder = cache.entry(&key, |folder| {
-        let mut javac = Command::new("javac");
-        javac.args(["--release", &OLDEST_JAVA.to_string(), "-encoding", "UTF-8", "-proc:none"]);
-        output_of(javac.args(["-cp", &release.class_path(), "-d"]).arg(folder).arg(&source)).map(drop)
-    })?;
-    Ok(folder.join(format!("{CLASS}.class")))
+    Ok(release.compile_program(cache, CLASS)?.join(format!("{CLASS}.class")))
 }
 
 impl HistoryClient {

@@ -139,6 +139,25 @@ impl KafkaRelease {
         command
     }
 
+    /// Compiles a program of `e2e/java/src` that few cases need, and returns the folder with its class.
+    pub fn compile_program(&self, cache: &TestCache, class: &str) -> Result<PathBuf> {
+        let source = source_of(class);
+        let key = format!("java-program-{}", hash_of(&[&fs::read(&source)?, self.class_path().as_bytes()]));
+        cache.entry(&key, |folder| {
+            let mut javac = Command::new("javac");
+            javac.args(["--release", &OLDEST_JAVA.to_string(), "-encoding", "UTF-8", "-proc:none"]);
+            output_of(javac.args(["-cp", &self.class_path(), "-d"]).arg(folder).arg(&source)).map(drop)
+        })
+    }
+
+    /// A command that runs a class in the folder of [`Self::compile_program`].
+    pub fn program_in(&self, folder: &Path, class: &str) -> Command {
+        // Of two class paths, the JVM uses the later one.
+        let mut command = self.program("-cp");
+        command.arg(format!("{}:{}", self.class_path(), folder.display())).arg(class);
+        command
+    }
+
     fn java(&self, heap: &str, archive: &str) -> Command {
         let mut command = Command::new("java");
         command.arg(heap).args(JVM).args(self.has_fast_keystores.then_some(FAST_KEYSTORES));

@@ -46,9 +46,6 @@ pub struct ProcessSystem {
     has_ended: AtomicBool,
 }
 
-/// The path of another binary of kraftlet to test, such as an earlier release.
-const BINARY_VARIABLE: &str = "KRAFTLET_FAULT_BINARY";
-
 /// Each disk is a tmpfs, so that it can be filled. An hour of records takes 20 MB.
 const DISK_OPTIONS: &str = "size=256m";
 
@@ -84,10 +81,7 @@ impl ProcessSystem {
     }
 
     fn create(context: &CaseContext<'_>, folder: &Path, spec: &ClusterSpec) -> Result<Self> {
-        let mut cluster = match std::env::var_os(BINARY_VARIABLE) {
-            Some(binary) => TestCluster::of_binary(context.testbed, folder, spec, binary.into())?,
-            None => TestCluster::from_spec(context.testbed, folder, spec)?,
-        };
+        let mut cluster = TestCluster::for_faults(context.testbed, folder, spec)?;
         cluster.edit_settings(|text| {
             let is_address = |line: &str| line.starts_with("host:") || line.starts_with("bindHost:");
             let rest: String = text.lines().filter(|line| !is_address(line)).map(|line| format!("{line}\n")).collect();
@@ -209,10 +203,8 @@ impl SystemUnderTest for ProcessSystem {
         let broker = self.topology.nodes.iter().min_by_key(|node| node.id).context("there is no node")?;
         let properties = self.identities.write_properties_like(cluster.node(&broker.pod)?)?;
         let classes = self.client_class.parent().context("the class has no folder")?;
-        // Of two class paths, the JVM uses the later one.
-        let mut java = cluster.release.program("-cp");
-        java.arg(format!("{}:{}", cluster.release.class_path(), classes.display()));
-        self.kubelet.machines.command(CLIENTS, java.arg(client::CLASS).arg(properties).arg("history"))
+        let mut java = cluster.release.program_in(classes, client::CLASS);
+        self.kubelet.machines.command(CLIENTS, java.arg(properties).arg("history"))
     }
 
     fn strike(&self, fault: &Fault) -> Result<()> {

@@ -1,0 +1,183 @@
+//! Producers saturate all brokers, as in a backfill. Kafka acknowledges every write, so no node is faulty.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+
+use crate::api_stand_in::ApiStandIn;
+use crate::cases::full_listener::expect_verdict;
+use crate::cluster::TestCluster;
+use crate::cluster::files::replace_file;
+use crate::cluster::spec::{ClusterSpec, NodeLayout};
+use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
+use crate::process::{ChildProcess, run_command};
+use crate::{tls, wait};
+
+/// `SaturatingProducers.java`.
+struct SaturatingProducers {
+    process: ChildProcess,
+    acks_file: PathBuf,
+}
+
+/// Since the start of the producers.
+#[derive(Debug, Deserialize)]
+struct ProducerCounters {
+    connected: u64,
+    acknowledged: u64,
+    failed: u64,
+    waited_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum ProducerMode {
+    AcksAll = -1,
+    Paused = 0,
+    AcksOne = 1,
+}
+
+const CLASS: &str = "SaturatingProducers";
+const TOPIC: &str = "backfill";
+const PRODUCERS: u64 = 200;
+
+/// The period of the injected readiness probe. All probes together last longer than any silence that the agent tolerates.
+const PROBE_PERIOD: Duration = Duration::from_secs(5);
+const PROBES: usize = 9;
+
+const REASONS_OF_A_HANG: [&str; 5] =
+    ["KafkaNotResponding", "BrokerFrozen", "ControllerWedged", "ListenerNotResponding", "NodeCutOff"];
+
+pub(crate) fn cases() -> Vec<TestCase> {
+    vec![TestCase::standalone(CaseTag::Kafka, "kafka/saturated", WHOLE_MACHINE, run)]
+}
+
+fn run(context: &CaseContext<'_>) -> Result<()> {
+    let spec = ClusterSpec::new("4.4.0", NodeLayout::Combined);
+    let mut cluster = TestCluster::for_faults(context.testbed, &context.folder, &spec)?;
+    cluster.bring_up()?;
+    cluster.start_sidecars()?;
+    let api = ApiStandIn::start(&cluster)?;
+    let producers = SaturatingProducers::start(context, &cluster)?;
+
+    for mode in [ProducerMode::AcksOne, ProducerMode::AcksAll] {
+        // With acks=1, followers may fall out of sync.
+        producers.set_mode(ProducerMode::Paused)?;
+        cluster.client()?.wait_in_sync(TOPIC)?;
+        context.eventually("all pods are ready", || check_ready(&cluster))?;
+
+        let latency_ms = probe_under_load(context, &cluster, &producers, mode)?;
+        let diagnosis = diagnose(context, &cluster, &api)?;
+        // With acks=1, a write waits only for the broker's queue, which is short on a fast machine.
+        if matches!(mode, ProducerMode::AcksOne) && latency_ms > 2000 {
+            context.verify_observed("doctor calls Kafka slow", diagnosis.contains("KafkaSlow"), &diagnosis)?;
+        }
+    }
+
+    renew(context, &cluster, &api)?;
+    restart(context, &mut cluster, &producers)
+}
+
+/// Returns the mean latency of the writes in milliseconds.
+fn probe_under_load(
+    context: &CaseContext<'_>,
+    cluster: &TestCluster,
+    producers: &SaturatingProducers,
+    mode: ProducerMode,
+) -> Result<u64> {
+    let before = producers.counters()?;
+    producers.set_mode(mode)?;
+    let mut failures = Vec::new();
+    for _ in 0..PROBES {
+        wait::pause(PROBE_PERIOD);
+        failures.extend(check_ready(cluster).err().map(|error| error.to_string()));
+    }
+
+    let after = producers.counters()?;
+    let writes = after.acknowledged - before.acknowledged;
+    let latency_ms = (after.waited_ms - before.waited_ms).checked_div(writes).context("no write was acknowledged")?;
+    context.note(format_args!("{mode:?}: {writes} batches, with a mean latency of {latency_ms} ms"));
+    context.verify_observed("no write has failed", after.failed == before.failed, format_args!("{after:?}"))?;
+    context.verify_observed("every readiness probe has passed", failures.is_empty(), failures.join(""))?;
+    Ok(latency_ms)
+}
+
+fn check_ready(cluster: &TestCluster) -> Result<()> {
+    for node in cluster.nodes.values() {
+        let response = node.agent()?.get("/readyz")?;
+        ensure!(response.status == 200, "{}: {}", node.pod, response.body);
+    }
+    Ok(())
+}
+
+/// Returns the output of both doctors.
+fn diagnose(context: &CaseContext<'_>, cluster: &TestCluster, api: &ApiStandIn) -> Result<String> {
+    let mut in_pod = cluster.kraftlet_command("demo-0");
+    in_pod.args(["doctor", "--settings"]).arg(cluster.settings_file());
+    let output = api.plugin("doctor")?.output() + &run_command(&mut in_pod)?.output();
+    context.note(&output);
+
+    context.verify("both doctors end with a summary", output.matches(" checks of demo-0").count() == 2)?;
+    context.verify("nothing is called hanging", !REASONS_OF_A_HANG.iter().any(|reason| output.contains(reason)))?;
+    Ok(output)
+}
+
+fn renew(context: &CaseContext<'_>, cluster: &TestCluster, api: &ApiStandIn) -> Result<()> {
+    let listener = cluster.node("demo-0")?.listener_at(9092)?;
+    let before = tls::presented_fingerprint(&listener, None)?;
+    api.plugin("renew --all")?.require_success("kubectl kraftlet renew")?;
+    context.verify("the listener presents a new leaf", tls::presented_fingerprint(&listener, None)? != before)
+}
+
+fn restart(context: &CaseContext<'_>, cluster: &mut TestCluster, producers: &SaturatingProducers) -> Result<()> {
+    for node in cluster.nodes.values() {
+        expect_verdict(context, node, 200, "")?;
+    }
+    let hook = cluster.node("demo-2")?.agent()?.prestop()?.body;
+    let is_safe = serde_json::from_str::<serde_json::Value>(&hook)?["safe"] == true;
+    context.verify_observed("the preStop hook releases demo-2", is_safe, &hook)?;
+
+    cluster.stop_pod("demo-2")?;
+    let verdict = cluster.node("demo-1")?.agent()?.get("/v1/safe-to-stop")?;
+    context.verify_observed("no second node may stop", verdict.status == 503, &verdict.body)?;
+    let stopped = producers.counters()?;
+    context.eventually("the other brokers take the writes", || {
+        let counters = producers.counters()?;
+        wait::holds(counters.acknowledged > stopped.acknowledged + 3 * PRODUCERS, || format!("{counters:?}"))
+    })?;
+
+    cluster.start_pod("demo-2")?;
+    context.eventually("all pods are ready again", || check_ready(cluster))
+}
+
+impl SaturatingProducers {
+    /// Returns when all producers are connected. They are paused.
+    fn start(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<Self> {
+        let acks_file = context.folder.join("acks");
+        fs::write(&acks_file, (ProducerMode::Paused as i16).to_string())?;
+
+        let classes = cluster.release.compile_program(&context.testbed.cache, CLASS)?;
+        let mut java = cluster.release.program_in(&classes, CLASS);
+        java.arg(cluster.first_broker()?.run_folder().join("client.properties"));
+        java.args([TOPIC, &PRODUCERS.to_string()]).arg(&acks_file);
+        let process = ChildProcess::start(CLASS, &mut java, &context.folder.join("producers.log"))?;
+
+        let producers = Self { process, acks_file };
+        context.eventually("each producer is connected to each broker", || {
+            let counters = producers.counters()?;
+            wait::holds(counters.connected >= 3 * PRODUCERS, || format!("{counters:?}"))
+        })?;
+        Ok(producers)
+    }
+
+    fn set_mode(&self, mode: ProducerMode) -> Result<()> {
+        Ok(replace_file(&self.acks_file, (mode as i16).to_string())?)
+    }
+
+    fn counters(&self) -> Result<ProducerCounters> {
+        self.process.check_running()?;
+        let log = fs::read_to_string(&self.process.log)?;
+        log.lines().rev().find_map(|line| serde_json::from_str(line).ok()).context("the producers have printed nothing")
+    }
+}
