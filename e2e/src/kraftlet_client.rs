@@ -24,9 +24,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The agent's default: twice the number of network threads of a listener.
 const HANDSHAKES: usize = 6;
 
-/// More than the topics of the test clusters need.
-const MAX_PAGES: usize = 100;
-
 /// kraftlet's Kafka client with the stores of a node and, optionally, a SASL login.
 pub struct KraftletClient {
     tls: TlsClient,
@@ -165,27 +162,21 @@ fn deadline() -> Instant {
     Instant::now() + TIMEOUT
 }
 
-/// One line for each partition, from at most [`MAX_PAGES`] pages.
+/// One line for each partition.
 async fn topics(connection: &mut KafkaConnection) -> Result<Vec<String>, ConnectionError> {
-    let (mut lines, mut cursor) = (Vec::new(), None);
-    for _ in 0..MAX_PAGES {
-        let page = connection.topics_page(cursor.as_ref()).await?;
-        let names: Vec<&str> = page.topics.iter().map(|topic| topic.name.as_str()).collect();
-        let min_insync = connection.min_insync_replicas(&names).await?;
-        for topic in &page.topics {
-            let min = min_insync.get(&topic.name).copied().unwrap_or_default();
-            for partition in &topic.partitions {
-                let leader = if partition.leader.is_some() { "has leader" } else { "no leader" };
-                let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
-                let name = format!("{}-{}", topic.name, partition.index);
-                lines.push(format!(
-                    "{name}: {leader}, {replicas} replicas, {in_sync} in sync, min.insync.replicas {min}"
-                ));
-            }
-        }
-        cursor = page.next;
-        if cursor.is_none() {
-            break;
+    let mut topics = Vec::new();
+    connection.read_visible_topics(|topic| topics.push(topic)).await?;
+    let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let min_insync = connection.min_insync_replicas(&names).await?;
+
+    let mut lines = Vec::new();
+    for topic in &topics {
+        let min = min_insync.get(&topic.name).copied().unwrap_or_default();
+        for partition in &topic.partitions {
+            let leader = if partition.leader.is_some() { "has leader" } else { "no leader" };
+            let (replicas, in_sync) = (partition.replicas.len(), partition.isr.len());
+            let name = format!("{}-{}", topic.name, partition.index);
+            lines.push(format!("{name}: {leader}, {replicas} replicas, {in_sync} in sync, min.insync.replicas {min}"));
         }
     }
     Ok(lines)

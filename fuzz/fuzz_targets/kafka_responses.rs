@@ -8,10 +8,9 @@ use kraftlet::kafka;
 use kraftlet::kafka::{
     ConfigResource, MIN_INSYNC_REPLICAS, NodeId, ScramClientFirst, ScramMechanism, WireReader, decode_alter_config,
     decode_alter_reassignments, decode_api_versions, decode_describe_cluster, decode_describe_log_dirs,
-    decode_describe_quorum, decode_describe_topic_partitions, decode_dynamic_config, decode_fetch,
-    decode_list_reassignments, decode_metadata, decode_metadata_topics, decode_registration_change,
-    decode_sasl_authenticate, decode_sasl_handshake, decode_topic_configs, decode_update_features, decode_voter_change,
-    parse_min_insync_replicas,
+    decode_describe_quorum, decode_dynamic_config, decode_fetch, decode_list_reassignments, decode_metadata_topics,
+    decode_registration_change, decode_sasl_authenticate, decode_sasl_handshake, decode_topic_configs,
+    decode_update_features, decode_voter_change, parse_min_insync_replicas,
 };
 
 fuzz_target!(|bytes: &[u8]| {
@@ -30,17 +29,7 @@ fuzz_target!(|bytes: &[u8]| {
         b'r' => drop(decode_voter_change(response)),
         b'p' => drop(decode_update_features(response, 1)),
         b'q' => drop(decode_update_features(response, 2)),
-        b't' => {
-            // The cursor for the next request comes from the response, so an attacker controls it.
-            if let Ok(page) = decode_describe_topic_partitions(response.clone(), None)
-                && let Some(next) = page.next
-            {
-                let second = decode_describe_topic_partitions(response, Some(&next));
-                assert!(second.is_err(), "the same page was accepted twice");
-            }
-        }
-        b'm' => drop(decode_metadata(response)),
-        b'M' => drop(decode_metadata_topics(response, None, |_, _| {})),
+        b'm' => (1..=3).for_each(|count| drop(decode_metadata_topics(response.clone(), count, |_, _| {}))),
         b'F' => drop(decode_fetch(response, 0..i64::MAX, drop)),
         b'C' => drop(kafka::decode_config_values(response, 1)),
         b'n' => drop(decode_alter_reassignments(response, 0)),

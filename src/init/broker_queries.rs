@@ -12,7 +12,9 @@ use tokio::time::{Instant, sleep};
 use crate::base::error_chain;
 use crate::init::peers;
 use crate::init::peers::{MAX_CONCURRENT, POLL_INTERVAL, Peer, RESPONSE_TIMEOUT};
-use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, TopicPage};
+use crate::kafka::{
+    CLIENT_TIMEOUT, ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, TopicDescription,
+};
 use crate::program;
 use crate::storage::{BrokerDiskObservation, LeaderResponse, LeaderUnknown, LostReplicas, PartitionsUnknown};
 
@@ -37,9 +39,6 @@ enum ReadError {
 
 /// Kafka fences a killed broker after `broker.session.timeout.ms`, 9 s by default. It could not register before.
 const FENCING_TIMEOUT: Duration = Duration::from_secs(12);
-
-/// For all pages. 200,000 partitions need about 3 s on an idle broker.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The brokers from which the partitions are read, one after the other, until one returns all.
 const MAX_SOURCES: usize = 2;
@@ -98,18 +97,16 @@ impl BrokerQuery<'_> {
         connection.check_topics_visible().await.map_err(ReadError::TopicsHidden)?;
         let listed = self.wait_for_current_metadata(&mut connection).await?;
         let mut partitions = LostReplicas::new(self.own_id, source);
-        connection.deadline = Instant::now() + READ_TIMEOUT;
-        let add_page = |page: &TopicPage| {
-            for topic in &page.topics {
-                for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&self.own_id)) {
-                    let name = format!("{}-{}", topic.name, partition.index);
-                    if !self.intact_dirs.iter().any(|dir| dir.join(&name).is_dir()) {
-                        partitions.add(&name, partition);
-                    }
+        connection.deadline = Instant::now() + CLIENT_TIMEOUT;
+        let add_topic = |topic: &TopicDescription| {
+            for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&self.own_id)) {
+                let name = format!("{}-{}", topic.name, partition.index);
+                if !self.intact_dirs.iter().any(|dir| dir.join(&name).is_dir()) {
+                    partitions.add(&name, partition);
                 }
             }
         };
-        connection.read_all_topics(add_page).await?;
+        connection.read_all_topics(add_topic).await?;
         connection.close().await;
         partitions.responding_leaders = responding_brokers(endpoint, &listed, &partitions.leaders()).await;
         Ok(partitions)

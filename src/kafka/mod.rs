@@ -53,10 +53,7 @@ pub use protocol::requests::{
     ApiVersions, ErrorCode, KafkaApi, NodeFeatures, ResponseError, check_error_code, decode_api_versions,
 };
 pub use protocol::sasl::{LoginMechanism, SaslLogin, decode_sasl_authenticate, decode_sasl_handshake};
-pub use protocol::topics::{
-    TopicDescription, TopicPage, TopicPartitionInfo, TopicReference, decode_describe_topic_partitions, decode_metadata,
-    decode_metadata_topics,
-};
+pub use protocol::topics::{TopicDescription, TopicPartitionInfo, TopicReference, decode_metadata_topics};
 pub use protocol::update_features::decode_update_features;
 pub use scram::{ScramClientFirst, ScramCredential, ScramMechanism, deterministic_salt};
 pub use uuid::{ClusterId, DirectoryId, Uuid};

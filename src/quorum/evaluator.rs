@@ -123,7 +123,7 @@ impl QuorumEvaluator {
         Some(format!("the partitions cannot be observed: {cause}"))
     }
 
-    /// Evaluates the partitions of this node. `isr` must contain all pages.
+    /// Evaluates the partitions of this node. `isr` must contain all its topics.
     pub fn record_partitions(&mut self, isr: BrokerPartitions) {
         let since = |before: Option<SystemTime>, count| (count > 0).then(|| before.unwrap_or(isr.observed_at));
         self.under_min_isr_since = since(self.under_min_isr_since, isr.under_min_isr.count);

@@ -131,8 +131,7 @@ fn elect_unclean_leaders(context: &CaseContext<'_>, cluster: &TestCluster, pod: 
 fn has_all_leaders(cluster: &TestCluster) -> Result<bool> {
     let node = cluster.node(SURVIVOR)?;
     let client = KraftletClient::read(&node.store_folder())?;
-    let page = client.query(&node.listener_at(9092)?, async |connection| connection.topics_page(None).await)?;
-    Ok(page.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.leader.is_some()))
+    Ok(client.topics(&node.listener_at(9092)?)?.iter().all(|partition| partition.contains("has leader")))
 }
 
 /// The size of the topic's segments on the broker that has kept its disk.

@@ -13,7 +13,8 @@ use std::{fmt, io};
 use aws_lc_rs::rand;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::base::network::{ByteStream, connect_tcp};
@@ -36,11 +37,12 @@ use crate::kafka::protocol::elect_leaders::{PREFERRED, UNCLEAN, decode_elect_lea
 use crate::kafka::protocol::endpoint::Endpoint;
 use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
 use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs};
+use crate::kafka::protocol::partial_response::PartialResponse;
 use crate::kafka::protocol::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
 use crate::kafka::protocol::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
 use crate::kafka::protocol::requests::{ApiVersions, KafkaApi, ResponseError};
 use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
-use crate::kafka::protocol::topics::{TopicCursor, TopicDescription, TopicPage, TopicReference};
+use crate::kafka::protocol::topics::{TopicDescription, TopicReference};
 use crate::kafka::protocol::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::protocol::{
     acls, config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
@@ -67,6 +69,9 @@ pub struct KafkaConnection {
 
 /// How long Kafka's clients wait for a response by default (`request.timeout.ms`).
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// About 20 million partitions with three replicas.
+const MAX_ALL_TOPICS_BYTES: usize = 1 << 30;
 
 /// Opens a connection for a single DescribeQuorum request. `deadline` includes the DNS lookup.
 pub async fn describe_quorum(endpoint: &Endpoint, deadline: Instant) -> Result<QuorumInfo, ConnectionError> {
@@ -170,53 +175,50 @@ impl KafkaConnection {
         self.send_request(api, request, |reader| decode_describe_cluster(reader, api.version)).await
     }
 
-    /// Returns the topics from `cursor` on, or from the first. Only brokers answer. Kafka 3.7 returns all topics in
-    /// one page, which may be too long.
-    ///
-    /// Every page begins after the previous one, but the broker decides how far: the caller must limit their number.
-    pub async fn topics_page(&mut self, cursor: Option<&TopicCursor>) -> Result<TopicPage, ConnectionError> {
-        if let Some(api) = self.common_version(KafkaApi::DESCRIBE_TOPICS).await? {
-            let request = topics::encode_describe_topic_partitions(cursor);
-            let decode = |reader: WireReader<'_>| topics::decode_describe_topic_partitions(reader, cursor);
-            return self.send_request(api, request, decode).await;
-        }
-        let api = self.require_common_version(KafkaApi::METADATA).await?;
-        self.send_request(api, topics::encode_metadata(), topics::decode_metadata).await
-    }
-
-    /// Passes all topics of the cluster to `add_page`, which takes time in a large one. Only brokers answer.
+    /// Passes all topics of the cluster to `add`. Only brokers answer.
     ///
     /// Kafka omits the topics that the principal may not describe. That is an error here: if the principal lacks the
     /// permission for all topics, or if an ACL denies it for a topic with a replica on the queried broker.
-    pub async fn read_all_topics(&mut self, mut add_page: impl FnMut(&TopicPage)) -> Result<(), ConnectionError> {
+    pub async fn read_all_topics(&mut self, mut add: impl FnMut(&TopicDescription)) -> Result<(), ConnectionError> {
         self.check_topics_visible().await?;
         let mut unreported = self.log_dirs(None).await?.topics;
-        let mut add = |page: &TopicPage| {
-            for topic in &page.topics {
-                unreported.remove(&topic.name);
-            }
-            add_page(page);
+        let add_reported = |topic: TopicDescription| {
+            unreported.remove(&topic.name);
+            add(&topic);
         };
-        let page_of = |topic| TopicPage { topics: vec![topic], next: None };
-        if self.common_version(KafkaApi::DESCRIBE_TOPICS).await?.is_some() {
-            let mut cursor = None;
-            // Each page begins after the one before, and the connection has a deadline.
-            loop {
-                let page = self.topics_page(cursor.as_ref()).await?;
-                add(&page);
-                cursor = page.next;
-                if cursor.is_none() {
-                    break;
-                }
-            }
-        } else {
-            let add_topic = |_, topic| add(&page_of(topic));
-            let decode = |reader: WireReader<'_>| topics::decode_metadata_topics(reader, None, add_topic);
-            self.send_request(KafkaApi::METADATA, topics::encode_metadata(), decode).await?;
-        }
+        self.read_visible_topics(add_reported).await?;
+
         // These are hidden, or were just deleted.
         let unreported: Vec<_> = unreported.iter().map(|name| TopicReference::Name(name)).collect();
-        self.read_topics(&unreported, |_, topic| add_page(&page_of(topic))).await
+        self.read_topics(&unreported, |_, topic| add(&topic)).await
+    }
+
+    /// Passes the topics that the principal may describe to `add`, while they arrive.
+    ///
+    /// The time grows with the cluster, so it does not count towards the deadline. The read fails if it stands still for
+    /// [`CLIENT_TIMEOUT`].
+    pub async fn read_visible_topics(&mut self, mut add: impl FnMut(TopicDescription)) -> Result<(), ConnectionError> {
+        let api = self.require_common_version(KafkaApi::METADATA).await?;
+        let started_at = Instant::now();
+        let sent =
+            timeout(CLIENT_TIMEOUT, self.begin_exchange(api, topics::encode_metadata(), MAX_ALL_TOPICS_BYTES)).await;
+        let length = sent.map_err(|_| self.timeout_error())??;
+
+        let mut response = PartialResponse::new(length, api.max_response_bytes());
+        let correlation_id = self.correlation_id;
+        let decode_head = |reader: &mut WireReader<'_>| {
+            *reader = api.response_body(reader.rest(), correlation_id)?;
+            topics::decode_topic_count(reader)
+        };
+        for _ in 0..self.receive(api, &mut response, decode_head).await? {
+            if let Some((_, topic)) = self.receive(api, &mut response, topics::decode_topic).await? {
+                add(topic);
+            }
+        }
+        self.receive(api, &mut response, |reader| Ok(reader.skip_tagged_fields()?)).await?;
+
+        self.deadline += started_at.elapsed();
+        Ok(())
     }
 
     /// Passes those of these topics that exist to `add`, with their ids. They must be distinct, and all be names or all be
@@ -228,7 +230,7 @@ impl KafkaConnection {
     ) -> Result<(), ConnectionError> {
         for chunk in wanted.chunks(topics::MAX_TOPICS_PER_REQUEST) {
             let api = self.require_common_version(KafkaApi::METADATA).await?;
-            let decode = |reader: WireReader<'_>| topics::decode_metadata_topics(reader, Some(chunk.len()), &mut add);
+            let decode = |reader: WireReader<'_>| topics::decode_metadata_topics(reader, chunk.len(), &mut add);
             self.send_request(api, topics::encode_metadata_of(chunk), decode).await?;
         }
         Ok(())
@@ -284,7 +286,7 @@ impl KafkaConnection {
         Ok(())
     }
 
-    /// Succeeds if the principal may describe any topic, so that [`Self::topics_page`] omits none.
+    /// Succeeds if the principal may describe any topic, so that [`Self::read_visible_topics`] omits none.
     pub async fn check_topics_visible(&mut self) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::METADATA).await?;
         self.send_request(api, dry_runs::encode_visibility_check(), dry_runs::decode_visibility_check).await
@@ -530,23 +532,35 @@ impl KafkaConnection {
         body: WireWriter,
         decode: impl FnOnce(WireReader<'_>) -> Result<T, ResponseError>,
     ) -> Result<T, ConnectionError> {
-        self.correlation_id = self.correlation_id.wrapping_add(1);
-        let request = api.encode_request(self.correlation_id, body);
         let started_at = Instant::now();
         let deadline = self.request_timeout.map_or(self.deadline, |timeout| self.deadline.min(started_at + timeout));
-        let response = timeout_at(deadline, self.exchange(&request, api.max_response_bytes())).await;
-        let address = self.address.clone();
+        let response = timeout_at(deadline, self.exchange(api, body)).await;
         let outcome = if matches!(response, Ok(Ok(_))) { "response" } else { "no response" };
-        tracing::debug!("{} to {address}: {outcome} after {} ms", api.name, started_at.elapsed().as_millis());
-        let Ok(response) = response else { return Err(ConnectionError::ResponseTimedOut { address }) };
-        let decoded = api.response_body(&response?, self.correlation_id).and_then(decode);
-        let decoded = decoded.map_err(|error| self.principal.explain_denial(api, error));
-        decoded.map_err(|source| ConnectionError::Response { address, wanted: api.name, source })
+        tracing::debug!("{} to {}: {outcome} after {} ms", api.name, self.address, started_at.elapsed().as_millis());
+
+        let response = response.map_err(|_| self.timeout_error())??;
+        let decoded = api.response_body(&response, self.correlation_id).and_then(decode);
+        decoded.map_err(|error| self.response_error(api, error))
     }
 
     /// Sends a request and returns the response without its length prefix.
-    async fn exchange(&mut self, request: &[u8], max_bytes: usize) -> Result<Vec<u8>, ConnectionError> {
-        let sent = match self.stream.write_all(request).await {
+    async fn exchange(&mut self, api: KafkaApi, body: WireWriter) -> Result<Vec<u8>, ConnectionError> {
+        let length = self.begin_exchange(api, body, api.max_response_bytes()).await?;
+        let mut response = vec![0; length];
+        self.stream.read_exact(&mut response).await.map_err(|error| self.stream_error(error))?;
+        Ok(response)
+    }
+
+    /// Sends a request and returns the length of the response.
+    async fn begin_exchange(
+        &mut self,
+        api: KafkaApi,
+        body: WireWriter,
+        max_bytes: usize,
+    ) -> Result<usize, ConnectionError> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        let request = api.encode_request(self.correlation_id, body);
+        let sent = match self.stream.write_all(&request).await {
             Ok(()) => self.stream.flush().await,
             failed => failed,
         };
@@ -566,9 +580,35 @@ impl KafkaConnection {
             let defect = format!("announces a response of {length} bytes; want at most {max_bytes}");
             return Err(self.peer_error(Reason::PeerResponseInvalid, defect));
         }
-        let mut response = vec![0; length];
-        self.stream.read_exact(&mut response).await.map_err(|error| self.stream_error(error))?;
-        Ok(response)
+        Ok(length)
+    }
+
+    /// Receives and decodes the next element of a response.
+    async fn receive<T>(
+        &mut self,
+        api: KafkaApi,
+        response: &mut PartialResponse,
+        decode: impl Fn(&mut WireReader<'_>) -> Result<T, ResponseError>,
+    ) -> Result<T, ConnectionError> {
+        loop {
+            if let Some(element) = response.decode(&decode).map_err(|error| self.response_error(api, error))? {
+                return Ok(element);
+            }
+
+            // The agent answers probes on the same thread.
+            yield_now().await;
+            let read = timeout(CLIENT_TIMEOUT, self.stream.read_exact(response.next_chunk())).await;
+            read.map_err(|_| self.timeout_error())?.map_err(|error| self.stream_error(error))?;
+        }
+    }
+
+    fn timeout_error(&self) -> ConnectionError {
+        ConnectionError::ResponseTimedOut { address: self.address.clone() }
+    }
+
+    fn response_error(&self, api: KafkaApi, error: ResponseError) -> ConnectionError {
+        let source = self.principal.explain_denial(api, error);
+        ConnectionError::Response { address: self.address.clone(), wanted: api.name, source }
     }
 
     /// A TLS alert arrives as an `io::Error` that contains a TLS error.

@@ -8,7 +8,7 @@
 
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
-use crate::kafka::protocol::topics::{TopicReference, decode_metadata, encode_metadata_of};
+use crate::kafka::protocol::topics::{TopicReference, decode_metadata_topics, encode_metadata_of};
 use crate::kafka::wire::{WireReader, WireWriter};
 
 /// Never created. A permission for such a name is one for all topics, unless an ACL denies single ones.
@@ -52,12 +52,7 @@ pub(crate) fn encode_visibility_check() -> WireWriter {
 
 /// Succeeds if the principal may describe a topic with any name.
 pub(crate) fn decode_visibility_check(reader: WireReader<'_>) -> Result<(), ResponseError> {
-    match decode_metadata(reader) {
-        Err(ResponseError::Rejected { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. }) => Ok(()),
-        Err(error) => Err(error),
-        Ok(page) if page.topics.is_empty() => Err(ResponseError::missing("the requested topic")),
-        Ok(_) => Ok(()),
-    }
+    decode_metadata_topics(reader, 1, |_, _| {})
 }
 
 #[cfg(test)]

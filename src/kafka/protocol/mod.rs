@@ -4,6 +4,7 @@
 //! response could end the agent. These decoders never allocate more than the bytes that they have received.
 
 pub(super) mod requests;
+pub(super) mod partial_response;
 pub(super) mod describe_quorum;
 pub(super) mod raft_voters;
 pub(super) mod update_features;

@@ -180,8 +180,6 @@ impl KafkaApi {
         Self { name: "UnregisterBroker", key: 64, oldest: 0, version: 0, acl: Some("Alter") };
     pub const REGISTER_CONTROLLER: Self =
         Self { name: "ControllerRegistration", key: 70, oldest: 0, version: 0, acl: Some("ClusterAction") };
-    pub const DESCRIBE_TOPICS: Self =
-        Self { name: "DescribeTopicPartitions", key: 75, oldest: 0, version: 0, acl: Some("Describe") };
     pub const ADD_RAFT_VOTER: Self = Self { name: "AddRaftVoter", key: 80, oldest: 0, version: 1, acl: Some("Alter") };
     pub const REMOVE_RAFT_VOTER: Self =
         Self { name: "RemoveRaftVoter", key: 81, oldest: 0, version: 0, acl: Some("Alter") };
@@ -306,10 +304,9 @@ pub(crate) mod tests {
     use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
     use kafka_protocol::messages::{
         AddRaftVoterRequest, AlterPartitionReassignmentsRequest, ApiVersionsRequest, ApiVersionsResponse,
-        DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
-        IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, MetadataRequest, RemoveRaftVoterRequest,
-        RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest, UnregisterBrokerRequest,
-        UpdateFeaturesRequest,
+        DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, IncrementalAlterConfigsRequest,
+        ListPartitionReassignmentsRequest, MetadataRequest, RemoveRaftVoterRequest, RequestHeader, ResponseHeader,
+        SaslAuthenticateRequest, SaslHandshakeRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
     };
     use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
     use proptest::prelude::*;
@@ -389,7 +386,6 @@ pub(crate) mod tests {
         check::<UpdateFeaturesRequest>(KafkaApi::UPDATE_FEATURES);
         check::<DescribeClusterRequest>(KafkaApi::DESCRIBE_CLUSTER);
         check::<UnregisterBrokerRequest>(KafkaApi::UNREGISTER_BROKER);
-        check::<DescribeTopicPartitionsRequest>(KafkaApi::DESCRIBE_TOPICS);
         check::<AddRaftVoterRequest>(KafkaApi::ADD_RAFT_VOTER);
         check::<RemoveRaftVoterRequest>(KafkaApi::REMOVE_RAFT_VOTER);
         let error = KafkaApi::METADATA.response_body(&[0, 0, 0, 5, 0], 6).unwrap_err();

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::base::reporting::pluralize;
 use crate::kafka::{
-    ListedBroker, NodeId, OngoingReassignment, OngoingReassignments, PartitionSet, ReplicaAssignment, TopicPage,
+    ListedBroker, NodeId, OngoingReassignment, OngoingReassignments, PartitionSet, ReplicaAssignment, TopicDescription,
     TopicPartitionInfo,
 };
 use crate::operations::membership::disk_space::DiskSpace;
@@ -99,10 +99,8 @@ impl DrainPlanner {
         }
     }
 
-    pub(super) fn add_page(&mut self, page: &TopicPage) {
-        for topic in &page.topics {
-            topic.partitions.iter().for_each(|partition| self.add(&topic.name, partition));
-        }
+    pub(super) fn add_topic(&mut self, topic: &TopicDescription) {
+        topic.partitions.iter().for_each(|partition| self.add(&topic.name, partition));
     }
 
     fn add(&mut self, topic: &str, partition: &TopicPartitionInfo) {
@@ -307,7 +305,6 @@ impl StoppedBrokers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::TopicDescription;
     use crate::operations::membership::disk_space::tests::space;
     use crate::quorum::testing::{listed, node, partition};
 
@@ -343,8 +340,7 @@ mod tests {
         let reassignments = ongoing.map(|one| (("orders".to_owned(), 0), one)).into_iter().collect();
         let wanted = nodes(wanted).into_iter().collect();
         let mut planner = DrainPlanner::new(node(4), listed(brokers), &wanted, reassignments);
-        let topics = vec![TopicDescription { name: "orders".to_owned(), partitions }];
-        planner.add_page(&TopicPage { topics, next: None });
+        planner.add_topic(&TopicDescription { name: "orders".to_owned(), partitions });
         planner
     }
 

@@ -3,7 +3,7 @@
 //! Kafka elects them too, but only every five minutes (`leader.imbalance.check.interval.seconds`). Until then the other
 //! brokers have all the load.
 
-use crate::kafka::{NodeId, PartitionSet, TopicPage};
+use crate::kafka::{NodeId, PartitionSet, TopicDescription};
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct PreferredElections {
@@ -17,14 +17,12 @@ pub(super) struct PreferredElections {
 const MAX_ELECTIONS: usize = 1000;
 
 impl PreferredElections {
-    pub(super) fn add_page(&mut self, broker: NodeId, page: &TopicPage) {
-        for topic in &page.topics {
-            let preferred = topic.partitions.iter().filter(|one| one.replicas.first() == Some(&broker));
-            for partition in preferred.filter(|one| one.leader != Some(broker)) {
-                self.remaining = self.remaining.saturating_add(1);
-                if partition.isr.contains(&broker) && self.next.len() < MAX_ELECTIONS {
-                    self.next.insert((topic.name.clone(), partition.index));
-                }
+    pub(super) fn add_topic(&mut self, broker: NodeId, topic: &TopicDescription) {
+        let preferred = topic.partitions.iter().filter(|one| one.replicas.first() == Some(&broker));
+        for partition in preferred.filter(|one| one.leader != Some(broker)) {
+            self.remaining = self.remaining.saturating_add(1);
+            if partition.isr.contains(&broker) && self.next.len() < MAX_ELECTIONS {
+                self.next.insert((topic.name.clone(), partition.index));
             }
         }
     }
@@ -33,7 +31,7 @@ impl PreferredElections {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::{TopicDescription, TopicPartitionInfo};
+    use crate::kafka::TopicPartitionInfo;
     use crate::quorum::testing::{node, partition};
 
     #[test]
@@ -48,7 +46,7 @@ mod tests {
             let one = |index| TopicPartitionInfo { leader: Some(node(leader)), ..partition(index, &replicas, in_sync) };
             let topic = TopicDescription { name: "orders".to_owned(), partitions: (0..count).map(one).collect() };
             let mut elections = PreferredElections::default();
-            elections.add_page(node(1), &TopicPage { topics: vec![topic], next: None });
+            elections.add_topic(node(1), &topic);
             assert_eq!((elections.next.len(), elections.remaining), want, "{replicas:?} {in_sync:?} {leader}");
         }
     }

@@ -7,13 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::kafka::{
-    ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicDescription, TopicPage, TopicPartitionInfo,
-};
+use crate::kafka::{ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicDescription, TopicPartitionInfo};
 use crate::operations::membership::disk_space::DiskSpace;
 use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
 
-/// Reads all topics twice: first with [`Self::count_page`], then with [`Self::plan_page`].
+/// Reads all topics twice: first with [`Self::count_topic`], then with [`Self::plan_topic`].
 pub(super) struct RebalancePlanner {
     broker: NodeId,
     /// Of each broker in the settings.
@@ -43,20 +41,15 @@ impl RebalancePlanner {
         Ok(Self { broker, racks, totals, partitions: 0, leaders: 0, moves: Vec::new(), remaining: 0, skipped: None })
     }
 
-    pub(super) fn count_page(&mut self, page: &TopicPage) {
-        for partition in page.topics.iter().flat_map(|topic| &topic.partitions) {
+    pub(super) fn count_topic(&mut self, topic: &TopicDescription) {
+        for partition in &topic.partitions {
             self.totals.add(partition);
             self.partitions += 1;
             self.leaders += u64::from(partition.replicas.first() == Some(&self.broker));
         }
     }
 
-    /// The parts of a topic on two pages count as two topics.
-    pub(super) fn plan_page(&mut self, page: &TopicPage) {
-        page.topics.iter().for_each(|topic| self.plan_topic(topic));
-    }
-
-    fn plan_topic(&mut self, topic: &TopicDescription) {
+    pub(super) fn plan_topic(&mut self, topic: &TopicDescription) {
         let mut counts = ReplicaCounts::new(self.racks.keys());
         topic.partitions.iter().for_each(|partition| counts.add(partition));
         let (mut offers, mut taken) = (self.offers(topic), BTreeSet::new());
@@ -185,7 +178,7 @@ mod tests {
     use crate::quorum::testing::{listed, node, partition};
 
     /// Topics with so many partitions and replicas, in turn on brokers 0, 1 and 2.
-    fn topics(sizes: &[(i32, i32)]) -> TopicPage {
+    fn topics(sizes: &[(i32, i32)]) -> Vec<TopicDescription> {
         let mut first = 0;
         let topic = |(number, (partitions, factor)): (usize, &(i32, i32))| {
             let one = |index| {
@@ -196,27 +189,27 @@ mod tests {
             let name = if number == 0 { "orders".to_owned() } else { format!("topic{number}") };
             TopicDescription { name, partitions: (0..*partitions).map(one).collect() }
         };
-        TopicPage { topics: sizes.iter().enumerate().map(topic).collect(), next: None }
+        sizes.iter().enumerate().map(topic).collect()
     }
 
-    fn planner(broker: i32, brokers: &str, page: &TopicPage) -> RebalancePlanner {
+    fn planner(broker: i32, brokers: &str, cluster: &[TopicDescription]) -> RebalancePlanner {
         let listed = listed(brokers);
         let wanted = listed.iter().map(|one| one.node_id).collect();
         let mut planner = RebalancePlanner::new(node(broker), &listed, &wanted).unwrap();
-        planner.count_page(page);
-        planner.plan_page(page);
+        cluster.iter().for_each(|topic| planner.count_topic(topic));
+        cluster.iter().for_each(|topic| planner.plan_topic(topic));
         planner
     }
 
     /// Applies plans for a broker until one has no moves.
-    fn rebalance(broker: i32, brokers: &str, page: &mut TopicPage) {
+    fn rebalance(broker: i32, brokers: &str, cluster: &mut [TopicDescription]) {
         for _ in 0..100 {
-            let moves = planner(broker, brokers, page).next_moves(space(&[1000; 5])).unwrap();
+            let moves = planner(broker, brokers, cluster).next_moves(space(&[1000; 5])).unwrap();
             if moves.is_empty() {
                 return;
             }
             for one in moves {
-                let topic = page.topics.iter_mut().find(|topic| topic.name == one.topic).unwrap();
+                let topic = cluster.iter_mut().find(|topic| topic.name == one.topic).unwrap();
                 let partition = &mut topic.partitions[usize::try_from(one.partition).unwrap()];
                 (partition.isr, partition.replicas) = (one.replicas.clone(), one.replicas);
             }
@@ -234,19 +227,19 @@ mod tests {
     #[test]
     fn new_brokers_get_their_share_of_replicas_and_leaders() {
         for (sizes, replicas, leaders) in [(&[(50, 3)][..], 30, 10), (&[(1, 1); 20], 4, 4)] {
-            let mut page = topics(sizes);
-            assert_eq!(planner(3, "0 1 2 3 4", &page).remaining, replicas as u64);
-            [3, 4].into_iter().for_each(|broker| rebalance(broker, "0 1 2 3 4", &mut page));
-            assert_eq!(counts(&page.topics, 3), [replicas; 5]);
-            assert!(counts(&page.topics, 1)[3..].iter().all(|count| count.abs_diff(leaders) <= 1), "{page:?}");
+            let mut cluster = topics(sizes);
+            assert_eq!(planner(3, "0 1 2 3 4", &cluster).remaining, replicas as u64);
+            [3, 4].into_iter().for_each(|broker| rebalance(broker, "0 1 2 3 4", &mut cluster));
+            assert_eq!(counts(&cluster, 3), [replicas; 5]);
+            assert!(counts(&cluster, 1)[3..].iter().all(|count| count.abs_diff(leaders) <= 1), "{cluster:?}");
         }
     }
 
     #[test]
     fn partition_keeps_its_racks() {
-        let mut page = topics(&[(12, 3)]);
-        rebalance(3, "0a 1b 2c 3a", &mut page);
-        assert_eq!(counts(&page.topics, 3), [6, 12, 12, 6, 0]);
+        let mut cluster = topics(&[(12, 3)]);
+        rebalance(3, "0a 1b 2c 3a", &mut cluster);
+        assert_eq!(counts(&cluster, 3), [6, 12, 12, 6, 0]);
     }
 
     #[test]
@@ -257,20 +250,20 @@ mod tests {
     #[test]
     fn stopped_broker_lagging_replica_and_full_disk_are_found() {
         assert_eq!(RebalancePlanner::new(node(1), &listed("0x 1"), &[node(0), node(1)].into()).err(), Some(node(0)));
-        let mut page = topics(&[(8, 3)]);
-        assert_eq!(planner(3, "0 1 2 3", &page).next_moves(space(&[0, 0, 0, 25])).unwrap().len(), 2);
-        assert!(planner(3, "0 1 2 3", &page).next_moves(space(&[0, 0, 0, 5])).is_err());
-        page.topics[0].partitions.iter_mut().for_each(|one| one.isr.truncate(2));
-        let lagging = planner(3, "0 1 2 3", &page);
+        let mut cluster = topics(&[(8, 3)]);
+        assert_eq!(planner(3, "0 1 2 3", &cluster).next_moves(space(&[0, 0, 0, 25])).unwrap().len(), 2);
+        assert!(planner(3, "0 1 2 3", &cluster).next_moves(space(&[0, 0, 0, 5])).is_err());
+        cluster[0].partitions.iter_mut().for_each(|one| one.isr.truncate(2));
+        let lagging = planner(3, "0 1 2 3", &cluster);
         assert_eq!((lagging.remaining, lagging.skipped.as_deref()), (0, Some("orders-0")));
     }
 
     proptest! {
         #[test]
         fn every_topic_is_spread(sizes in prop::collection::vec((1..20, 1..=3), 1..6)) {
-            let mut page = topics(&sizes);
-            rebalance(3, "0 1 2 3", &mut page);
-            for (topic, (partitions, factor)) in page.topics.iter().zip(sizes) {
+            let mut cluster = topics(&sizes);
+            rebalance(3, "0 1 2 3", &mut cluster);
+            for (topic, (partitions, factor)) in cluster.iter().zip(sizes) {
                 let found = counts(std::slice::from_ref(topic), 3)[3];
                 let all = usize::try_from(partitions * factor).unwrap();
                 prop_assert!((all / 4..=all.div_ceil(4)).contains(&found), "{topic:?}");

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kafka::{
-    ConfigResource, ConfigValues, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, TopicDescription, TopicPage,
+    ConfigResource, ConfigValues, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, TopicDescription,
     TopicReference,
 };
 use crate::operations::outage::partitions::{OutageQuery, PartitionOutage};
@@ -17,15 +17,13 @@ pub(crate) async fn read_outage(
 ) -> Result<PartitionOutage, ConnectionError> {
     let mut outage = PartitionOutage::default();
     let mut affected = BTreeSet::new();
-    let add_page = |page: &TopicPage| {
-        for topic in &page.topics {
-            outage.all += topic.partitions.len() as u64;
-            if topic.partitions.iter().any(|partition| query.may_affect(partition)) {
-                affected.insert(topic.name.clone());
-            }
+    let count_topic = |topic: &TopicDescription| {
+        outage.all += topic.partitions.len() as u64;
+        if topic.partitions.iter().any(|partition| query.may_affect(partition)) {
+            affected.insert(topic.name.clone());
         }
     };
-    broker.read_all_topics(add_page).await?;
+    broker.read_all_topics(count_topic).await?;
     let minimums = read_minimums(&mut broker, &affected).await?;
     let unfenced = broker.describe_cluster().await?.into_iter().filter(|listed| !listed.is_fenced);
     let serving = &BTreeSet::from_iter(unfenced.map(|listed| listed.node_id)) - &query.unreachable;

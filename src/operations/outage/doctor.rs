@@ -24,8 +24,11 @@ struct OutageMessage<T> {
     outage: T,
 }
 
-/// 200,000 partitions need about 3 s on an idle broker.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// For a large or busy cluster. The agent gives up sooner if its broker stops responding.
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// A missing permission is reported at once. A read that fails after this time leaves the health of the cluster unknown.
+const LATE_FAILURE: Duration = Duration::from_secs(10);
 
 const UNREACHABLE: [Reason; 5] = [
     Reason::BrokerFrozen,
@@ -60,10 +63,11 @@ pub(crate) async fn check_outage(
     let agent = session.orders_port(pod, orders_port).address;
     let request = OutageMessage { outage: query };
     let partitions = CheckedObject::new(DoctorArea::Agent, "partitions");
-    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let begun = Instant::now();
+    let deadline = begun + RESPONSE_TIMEOUT;
     let outage: PartitionOutage = match agent_api::ask_for_recovery(&agent, &request, deadline).await {
         Ok(OutageMessage { outage }) => outage,
-        Err(error) if Instant::now() >= deadline => {
+        Err(error) if begun.elapsed() >= LATE_FAILURE => {
             return report
                 .add_check([partitions.unknown(Reason::IsrNotObserved, error).with_next(NextCommand::Status)]);
         }

@@ -16,7 +16,7 @@ use crate::agent_api::RecoveryCall;
 use crate::base::{HasReason, Reason, ReportedError};
 use crate::health::Snapshot;
 use crate::kafka::{
-    ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicPage,
+    ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicDescription,
 };
 use crate::operations::recovery::elections::MAX_LEADERLESS;
 use crate::operations::recovery::messages::{
@@ -30,7 +30,7 @@ use crate::{kafka, program};
 /// A busy JVM may need seconds for a handshake.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// For all pages of the topics, or for the requests of an election.
+/// For all requests on one connection, apart from the read of all topics.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) async fn run(
@@ -91,7 +91,9 @@ async fn respond(
             Ok(RecoveryResponse::Copies(Box::new(replacement::read_copies(&endpoints, &query).await?)))
         }
         RecoveryRequest::Outage(query) => {
-            let outage = outage::read_outage(connect_to_broker(&endpoints).await?, &query).await;
+            let mut broker = connect_to_broker(&endpoints).await?;
+            broker.deadline += 2 * context.extra_time();
+            let outage = outage::read_outage(broker, &query).await;
             Ok(RecoveryResponse::Outage(Box::new(outage.map_err(broker_error)?)))
         }
         RecoveryRequest::Record(_)
@@ -141,24 +143,20 @@ async fn read_partitions(mut broker: KafkaConnection, own_id: NodeId) -> Result<
     let unfenced_brokers = listed.iter().filter(|listed| !listed.is_fenced).map(|listed| listed.node_id).collect();
     let mut report = BrokerPartitions { unfenced_brokers, ..BrokerPartitions::default() };
     let mut leaderless = BTreeMap::new();
-    let add_page = |page: &TopicPage| {
-        for topic in &page.topics {
-            for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
-                let replicas = &partition.replicas;
-                if replicas.contains(&own_id) {
-                    leaderless.insert((topic.name.clone(), partition.index), replicas.clone());
-                } else if replicas.len() > 1 && !replicas.iter().any(|id| report.unfenced_brokers.contains(id)) {
-                    report
-                        .stranded
-                        .extend(replicas.iter().map(|id| (*id, format!("{}-{}", topic.name, partition.index))));
-                }
-                if leaderless.len() > MAX_LEADERLESS {
-                    leaderless.pop_last();
-                }
+    let add_topic = |topic: &TopicDescription| {
+        for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
+            let replicas = &partition.replicas;
+            if replicas.contains(&own_id) {
+                leaderless.insert((topic.name.clone(), partition.index), replicas.clone());
+            } else if replicas.len() > 1 && !replicas.iter().any(|id| report.unfenced_brokers.contains(id)) {
+                report.stranded.extend(replicas.iter().map(|id| (*id, format!("{}-{}", topic.name, partition.index))));
+            }
+            if leaderless.len() > MAX_LEADERLESS {
+                leaderless.pop_last();
             }
         }
     };
-    broker.read_all_topics(add_page).await?;
+    broker.read_all_topics(add_topic).await?;
     broker.close().await;
     let replica = |((topic, index), replicas)| LeaderlessReplica { topic, index, replicas, position: None };
     report.leaderless = leaderless.into_iter().map(replica).collect();

@@ -9,14 +9,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::agent::ClusterEndpoints;
 use crate::base::{Reason, ReportedError};
-use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo, TopicPage};
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, QuorumInfo, TopicDescription};
 use crate::operations::replacement::copies::{CopyQuery, CopyReport, MetadataCopies, PartitionCopies};
 use crate::program;
 
 /// A busy JVM may need seconds for a handshake.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// For all pages of the topics. 200,000 partitions need about 3 s on an idle broker.
+/// For the requests before and after the read of all topics.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A node that runs fetches twice a second.
@@ -91,13 +91,11 @@ async fn read_partitions(
     let is_node_unfenced = unfenced.iter().any(|listed| listed.node_id == query.node_id);
     let responding = responding_brokers(broker, unfenced).await;
     let mut copies = PartitionCopies { is_node_unfenced, ..PartitionCopies::default() };
-    let add_page = |page: &TopicPage| {
-        for topic in &page.topics {
-            topic.partitions.iter().for_each(|partition| copies.add(query, &responding, &topic.name, partition));
-        }
+    let add_topic = |topic: &TopicDescription| {
+        topic.partitions.iter().for_each(|partition| copies.add(query, &responding, &topic.name, partition));
     };
     connection.deadline = Instant::now() + READ_TIMEOUT;
-    connection.read_all_topics(add_page).await?;
+    connection.read_all_topics(add_topic).await?;
     connection.close().await;
     Ok(Some(copies))
 }

@@ -280,11 +280,9 @@ impl PartitionReader {
         let mut names = BTreeSet::new();
         let broker = self.broker;
         connection
-            .read_all_topics(|page| {
-                for topic in &page.topics {
-                    if topic.partitions.iter().any(|partition| partition.replicas.contains(&broker)) {
-                        names.insert(topic.name.clone());
-                    }
+            .read_all_topics(|topic| {
+                if topic.partitions.iter().any(|partition| partition.replicas.contains(&broker)) {
+                    names.insert(topic.name.clone());
                 }
             })
             .await?;

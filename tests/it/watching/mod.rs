@@ -182,33 +182,44 @@ fn hidden_topic_is_an_error_until_it_is_visible() {
 #[test]
 fn read_of_all_topics_fails_if_one_is_hidden() {
     // Topic 0 stands for every name that no topic has.
-    for (hidden, lacks_pages) in [(30, false), (30, true), (0, false)] {
+    for hidden in [30, 0] {
         let cluster = ModelCluster::new(30, 30);
         cluster.state().hidden.insert(hidden);
-        cluster.state().lacks_pages = lacks_pages;
         let result = run_with_stopped_clock(async {
             let mut connection = KafkaConnection::open(&cluster.listen(0), Instant::now() + LONG_TIMEOUT).await?;
             connection.read_all_topics(|_| {}).await
         });
-        assert!(error_chain(&result.unwrap_err()).contains("TOPIC_AUTHORIZATION_FAILED"), "{hidden} {lacks_pages}");
+        assert!(error_chain(&result.unwrap_err()).contains("TOPIC_AUTHORIZATION_FAILED"), "{hidden}");
     }
 }
 
-/// The response of Kafka 3.7 has 1.4 MB.
+/// The response is larger than any that the agent keeps in memory.
+#[test]
+fn all_of_400_000_partitions_are_read_with_one_request() {
+    let cluster = ModelCluster::new(300, 40_000);
+    let mut partitions = 0;
+    run_with_stopped_clock(async {
+        let mut connection = KafkaConnection::open(&cluster.listen(0), Instant::now() + LONG_TIMEOUT).await.unwrap();
+        connection.read_all_topics(|topic| partitions += topic.partitions.len()).await.unwrap();
+        assert_eq!(connection.describe_cluster().await.unwrap().len(), 300);
+    });
+
+    let traffic = cluster.state().traffic;
+    assert_eq!((partitions, traffic.requests_for_all), (400_000, 1));
+    assert!(traffic.bytes > 17 << 20, "{traffic:?}");
+}
+
 #[test]
 fn removal_finds_the_replicas_of_an_offline_directory() {
-    for lacks_pages in [false, true] {
-        run_with_stopped_clock(async {
-            let mut agent = ModelAgent::new(300, 3000);
-            agent.cluster.state().has_offline_log_dir = true;
-            agent.cluster.state().lacks_pages = lacks_pages;
-            assert_eq!(agent.try_read().await.unwrap().replication.offline_log_dirs, ["/data"]);
-            assert_eq!(agent.take_traffic().requests_for_all, 0);
-            agent.query.is_removable = true;
-            assert_eq!(agent.read().await.count, 300);
-            assert_eq!(agent.take_traffic().requests_for_all, if lacks_pages { 1 } else { 15 });
-        });
-    }
+    run_with_stopped_clock(async {
+        let mut agent = ModelAgent::new(300, 3000);
+        agent.cluster.state().has_offline_log_dir = true;
+        assert_eq!(agent.try_read().await.unwrap().replication.offline_log_dirs, ["/data"]);
+        assert_eq!(agent.take_traffic().requests_for_all, 0);
+        agent.query.is_removable = true;
+        assert_eq!(agent.read().await.count, 300);
+        assert_eq!(agent.take_traffic().requests_for_all, 1);
+    });
 }
 
 #[test]

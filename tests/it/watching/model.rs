@@ -9,10 +9,9 @@ use std::thread;
 
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsResponse, BrokerId, DescribeClusterResponse, DescribeConfigsRequest, DescribeConfigsResponse,
-    DescribeLogDirsResponse, DescribeQuorumResponse, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
-    FetchRequest, FetchResponse, ListPartitionReassignmentsResponse, MetadataRequest, MetadataResponse, RequestHeader,
-    TopicName, api_versions_response, describe_cluster_response, describe_configs_response, describe_log_dirs_response,
-    describe_quorum_response, describe_topic_partitions_response, fetch_response, metadata_response,
+    DescribeLogDirsResponse, DescribeQuorumResponse, FetchRequest, FetchResponse, ListPartitionReassignmentsResponse,
+    MetadataRequest, MetadataResponse, RequestHeader, TopicName, api_versions_response, describe_cluster_response,
+    describe_configs_response, describe_log_dirs_response, describe_quorum_response, fetch_response, metadata_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftlet::kafka::{BatchKind, Endpoint, Record, RecordBatch, Uuid, WireWriter};
@@ -36,8 +35,6 @@ pub(crate) struct ModelState {
     pub(crate) hidden: BTreeSet<u32>,
     pub(crate) has_offline_log_dir: bool,
     pub(crate) denies_fetch: bool,
-    /// As Kafka 3.7.
-    pub(crate) lacks_pages: bool,
     pub(crate) traffic: ModelTraffic,
 }
 
@@ -166,9 +163,6 @@ impl ModelState {
             ApiKey::DescribeConfigs => {
                 encode(&self.configs(DescribeConfigsRequest::decode(body, version).unwrap()), version)
             }
-            ApiKey::DescribeTopicPartitions => {
-                encode(&self.page(&DescribeTopicPartitionsRequest::decode(body, version).unwrap()), version)
-            }
             ApiKey::DescribeLogDirs => encode(&self.log_dirs(), version),
             ApiKey::DescribeCluster => encode(&self.cluster(), version),
             ApiKey::DescribeQuorum => encode(&self.quorum(), version),
@@ -183,7 +177,7 @@ impl ModelState {
             let newest = if key == ApiKey::DescribeLogDirs as i16 { 4 } else { 13 };
             api_versions_response::ApiVersion::default().with_api_key(key).with_max_version(newest)
         };
-        let last_key = ApiKey::DescribeTopicPartitions as i16 - i16::from(self.lacks_pages);
+        let last_key = ApiKey::DescribeTopicPartitions as i16;
         let response = ApiVersionsResponse::default().with_api_keys((0..=last_key).map(api).collect());
         response.with_finalized_features_epoch(self.high_watermark() - 1 - lag)
     }
@@ -242,28 +236,6 @@ impl ModelState {
         let broker = |id| metadata_response::MetadataResponseBroker::default().with_host(host(id)).with_rack(rack(id));
         let response = MetadataResponse::default().with_brokers((0..self.brokers).map(broker).collect());
         response.with_topics(topics.into_iter().map(describe).collect())
-    }
-
-    fn page(&mut self, request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
-        self.traffic.requests_for_all += 1;
-        let first = request.cursor.as_ref().map_or(0, |cursor| number(cursor.topic_name.as_str()));
-        let mut rest = self.visible_topics().filter(|topic| *topic >= first);
-        let describe = |topic: u32| {
-            let partition = |index| {
-                let (replicas, isr) = self.partition(topic, index);
-                describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition::default()
-                    .with_partition_index(index)
-                    .with_replica_nodes(broker_ids(&replicas))
-                    .with_isr_nodes(broker_ids(&isr))
-            };
-            describe_topic_partitions_response::DescribeTopicPartitionsResponseTopic::default()
-                .with_name(Some(topic_name(topic)))
-                .with_partitions((0..PARTITIONS_PER_TOPIC).map(partition).collect())
-        };
-        let count = (request.response_partition_limit / PARTITIONS_PER_TOPIC) as usize;
-        let topics = rest.by_ref().take(count).map(describe).collect();
-        let cursor = |topic| describe_topic_partitions_response::Cursor::default().with_topic_name(topic_name(topic));
-        DescribeTopicPartitionsResponse::default().with_topics(topics).with_next_cursor(rest.next().map(cursor))
     }
 
     fn configs(&self, request: DescribeConfigsRequest) -> DescribeConfigsResponse {

@@ -20,7 +20,7 @@ use crate::agent_api::RebalanceStep;
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain, steady_now};
 use crate::health::{ClusterMembers, OrderState, UnfinishedChanges};
-use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicPage};
+use crate::kafka::{ConnectionError, Endpoint, ListedBroker, NodeId, TopicDescription};
 use crate::operations::membership::agent::optional_broker::{AutomaticRebalance, MAX_FAILURES, MOVE_TIME};
 use crate::operations::membership::agent::removed_nodes::has_stopped;
 use crate::operations::membership::agent::replica_mover::{ReplicaMover, connect, replica_bytes};
@@ -315,12 +315,11 @@ async fn unregister_stopped(
     let due = stopped.update(&listed, wanted, Instant::now());
     let mut with_replicas = BTreeSet::new();
     if !due.is_empty() {
-        let add_page = |page: &TopicPage| {
-            let partitions = page.topics.iter().flat_map(|topic| &topic.partitions);
-            let replicas = partitions.flat_map(|partition| &partition.replicas);
+        let add_topic = |topic: &TopicDescription| {
+            let replicas = topic.partitions.iter().flat_map(|partition| &partition.replicas);
             with_replicas.extend(replicas.filter(|id| due.contains_key(id)));
         };
-        connection.read_all_topics(add_page).await?;
+        connection.read_all_topics(add_topic).await?;
     }
     // One in each iteration. The agent makes few DNS lookups at a time, and a registration can have any name.
     if let Some((broker, one)) = due.into_iter().find(|(broker, _)| !with_replicas.contains(broker)) {

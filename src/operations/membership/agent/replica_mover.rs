@@ -15,8 +15,8 @@ use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
 use crate::health::{OrderResult, OrderState};
 use crate::kafka::{
-    ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicPage,
-    TopicReference, describe_log_dirs,
+    ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicReference,
+    describe_log_dirs,
 };
 use crate::operations::membership::agent::cordon::BrokerCordon;
 use crate::operations::membership::agent::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
@@ -84,7 +84,7 @@ impl ReplicaMover {
         }
         sleep(METADATA_DELAY).await;
         let mut planner = DrainPlanner::new(broker, listed.clone(), wanted, reassignments);
-        begin_step(&mut connection).read_all_topics(|page| planner.add_page(page)).await?;
+        begin_step(&mut connection).read_all_topics(|topic| planner.add_topic(topic)).await?;
         let space = self.disk_space(own, &listed, planner.partitions()).await?;
         let mut plan = planner.plan(space);
         // With too few other brokers, no topic like the existing ones could be created.
@@ -131,8 +131,8 @@ impl ReplicaMover {
             Ok(planner) => planner,
             Err(stopped) => return blocked(OrderState::Failed, format!("broker {stopped} is down")),
         };
-        for add_page in [RebalancePlanner::count_page, RebalancePlanner::plan_page] {
-            begin_step(&mut connection).read_all_topics(|page| add_page(&mut planner, page)).await?;
+        for add_topic in [RebalancePlanner::count_topic, RebalancePlanner::plan_topic] {
+            begin_step(&mut connection).read_all_topics(|topic| add_topic(&mut planner, topic)).await?;
         }
         let (remaining, skipped) = (planner.remaining, planner.skipped.take());
         let space = self.disk_space(own, &listed, planner.partitions()).await?;
@@ -247,7 +247,7 @@ async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, Co
     // A replica without a log cannot lead.
     let names = connection.log_dirs(None).await?.topics;
     let topics: Vec<_> = names.iter().map(|name| TopicReference::Name(name)).collect();
-    let add = |_, topic| elections.add_page(broker, &TopicPage { topics: vec![topic], next: None });
+    let add = |_, topic| elections.add_topic(broker, &topic);
     connection.read_topics(&topics, add).await?;
     if !elections.next.is_empty() {
         connection.elect_preferred_leaders(&elections.next).await?;

@@ -206,7 +206,7 @@ impl ReplicationThrottle {
 /// The topics of the cluster whose lists have the marker of any agent.
 async fn find_marked_topics(broker: &mut KafkaConnection) -> Result<BTreeSet<String>, ConnectionError> {
     let mut all = BTreeSet::new();
-    begin_step(broker).read_all_topics(|page| all.extend(page.topics.iter().map(|topic| topic.name.clone()))).await?;
+    begin_step(broker).read_all_topics(|topic| all.extend([topic.name.clone()])).await?;
     let mut marked = BTreeSet::new();
     let add = |topic, lists: ConfigValues| {
         if lists.values().any(|list| throttled_replicas::is_throttle_marked(list)) {
