@@ -1,6 +1,6 @@
 //! Which clients a step of a CA rotation could lock out, by what the nodes and the sidecars of applications report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
@@ -84,8 +84,16 @@ impl ClientEvidence {
 
     /// The clients that may still need one of the `old` CAs.
     pub(crate) fn old_ca_users(&self, old: &AnchorFingerprints) -> Vec<RotationHold> {
+        let (of_old_ca, of_other_ca): (Vec<_>, Vec<_>) =
+            self.usable_clients().partition(|client| needs_any(client, old));
+        let successors = self.last_seen_by_principal(&of_other_ca);
+        // A client that is gone may be a nightly job, unless its principal has connected with another CA since.
+        let is_replaced = |gone: &ObservedClient| successors.get(&gone.principal()) >= Some(&gone.last_seen_at);
+        // An idle client in a pod may still have its old leaf, unless the pod has connected with another CA.
+        let has_returned = |status| of_other_ca.iter().any(|client| is_from(client, status));
+
         let mut holds = BTreeSet::new();
-        for client in self.usable_clients().filter(|client| needs_any(client, old)) {
+        for client in of_old_ca {
             let Some(certificate) = &client.certificate else { continue };
             let is_present = client.connections > 0 || self.is_recent(client.last_seen_at);
             let usage = match client.connections {
@@ -95,10 +103,10 @@ impl ClientEvidence {
             match self.pod_with(certificate) {
                 // The removal ends its connections, and it opens new ones with the present leaf.
                 Some((_, status)) if status.engine == ClientEngineState::Current && has_left(status, old) => {}
-                Some((name, status)) if is_present || !self.has_returned(status, old) => {
+                Some((name, status)) if is_present || !has_returned(status) => {
                     holds.insert(RotationHold::new(name, format!("{usage}; want its Kafka clients created again")));
                 }
-                None if is_present || !self.is_of_sidecar(certificate) && !self.is_replaced(client, old) => {
+                None if is_present || !self.is_of_sidecar(certificate) && !is_replaced(client) => {
                     let cause = format!("{usage} (serial {}){}", certificate.serial, from(client));
                     holds.insert(self.hold_for(client, cause));
                 }
@@ -130,10 +138,10 @@ impl ClientEvidence {
     /// The entries of a CRL are not reported, but the handshakes that have failed because of them are.
     fn is_revoked(&self, certificate: &PresentedCertificate) -> bool {
         let is_same = |client: &&ObservedClient| client.certificate.as_ref() == Some(certificate);
-        let last_served_at = self.seen.clients.iter().filter(is_same).map(|client| client.last_handshake_at).max();
+        let last_served_at = || self.seen.clients.iter().filter(is_same).map(|client| client.last_handshake_at).max();
         let mut refusals = self.seen.failures.iter().filter(|one| one.certificate.as_ref() == Some(certificate));
         self.revoked.revokes(certificate, self.now)
-            || refusals.any(|one| one.cause == FailureCause::Revoked && Some(one.last_failed_at) > last_served_at)
+            || refusals.any(|one| one.cause == FailureCause::Revoked && Some(one.last_failed_at) > last_served_at())
     }
 
     fn hold_for(&self, client: &ObservedClient, cause: String) -> RotationHold {
@@ -141,19 +149,16 @@ impl ClientEvidence {
         RotationHold { needs_new_files, ..RotationHold::new(client.principal(), cause) }
     }
 
-    /// Whether the principal of a client that is gone has connected with another CA. If not, it may be a nightly job.
-    fn is_replaced(&self, gone: &ObservedClient, old: &AnchorFingerprints) -> bool {
-        let is_successor = |other: &ObservedClient| {
-            let is_by_hand = other.certificate.as_ref().is_some_and(|one| !self.is_of_sidecar(one));
-            let is_later = other.last_seen_at >= gone.last_seen_at;
-            is_by_hand && is_later && other.principal() == gone.principal() && !needs_any(other, old)
-        };
-        self.usable_clients().any(is_successor)
-    }
-
-    /// Whether the pod has connected with another CA. If not, an idle client in it may still have its old leaf.
-    fn has_returned(&self, status: &ClientSidecarStatus, old: &AnchorFingerprints) -> bool {
-        self.usable_clients().any(|client| is_from(client, status) && !needs_any(client, old))
+    /// Only certificates that no sidecar has requested count.
+    fn last_seen_by_principal(&self, clients: &[&ObservedClient]) -> BTreeMap<String, SystemTime> {
+        let mut last_seen = BTreeMap::new();
+        for client in clients {
+            if client.certificate.as_ref().is_some_and(|one| !self.is_of_sidecar(one)) {
+                let at = last_seen.entry(client.principal()).or_insert(client.last_seen_at);
+                *at = client.last_seen_at.max(*at);
+            }
+        }
+        last_seen
     }
 
     /// Whether a sidecar has requested the certificate. Its pod may have ended, and then its key is gone.

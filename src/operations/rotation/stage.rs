@@ -488,6 +488,19 @@ mod tests {
     }
 
     #[test]
+    fn full_list_holds_only_for_clients_without_a_successor() {
+        let client = |number: u32, anchor, ago| {
+            seen(&format!("CN=job-{}", number % 2000), &format!("1{number:05}"), anchor, ago)
+        };
+        let gone = (0..2000).map(|number| client(number, "old", 9000));
+        let successors = (2000..3000).map(|number| client(number, "new", 0));
+        let observed = with_clients(all_use_new(), &Vec::from_iter(gone.chain(successors)));
+
+        let holds = observed.clients.old_ca_users(&observed.old);
+        assert!(holds.into_iter().map(|hold| hold.name).eq((1000..2000).map(|number| format!("User:CN=job-{number}"))));
+    }
+
+    #[test]
     fn seen_application_without_engine_holds_the_first_stage() {
         let mut observed = all_trust_next();
         application(&mut observed).engine = ClientEngineState::NotUsed;
