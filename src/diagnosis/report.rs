@@ -49,6 +49,7 @@ impl DoctorReport {
 
     pub fn append(&mut self, other: &Self) {
         self.add_checks(other.check_count, other.all.iter().cloned());
+        self.notes.extend(other.notes.iter().cloned());
         other.unchecked.iter().for_each(|what| self.add_unchecked(what));
     }
 

@@ -33,6 +33,7 @@ pub use checks::installation::{
 };
 pub use checks::kafka_log::{last_error, own_denied_request};
 pub use checks::leftovers::{claim_not_grown, remaining_override};
+pub use checks::logged_errors::check_logged_errors;
 pub use checks::machines::check_machine;
 pub use checks::pods::{check_pods, different_reports};
 pub use checks::restart_advice::withdraw_harmful_restarts;

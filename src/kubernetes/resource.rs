@@ -88,6 +88,11 @@ impl ResourcePath {
         Ok(Self(format!("{}/log?container={}&previous={is_previous}&tailLines={lines}", self.0, checked(container)?)))
     }
 
+    /// For the path of a log: each line then begins with its time in RFC 3339.
+    pub fn with_timestamps(&self) -> Self {
+        Self(format!("{}&timestamps=true", self.0))
+    }
+
     pub fn collection(&self) -> Self {
         Self(self.0.rsplit_once('/').map_or("", |(collection, _)| collection).to_owned())
     }

@@ -5,7 +5,7 @@
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult};
 
 /// For a log whose lines are so long that the usual number of lines would exceed the limit of a response, and for
-/// the logs of all pods.
+/// logs in which only the last error matters.
 pub(crate) const FEW_LOG_LINES: u32 = 100;
 
 /// The last lines of a container that runs.

@@ -119,7 +119,7 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Raise the limit of the container runtime, or set `max.connections`, or move partitions to other brokers.
     KafkaOutOfFileDescriptors,
 
-    /// Kafka has ended with an `OutOfMemoryError`.
+    /// Kafka has ended with an `OutOfMemoryError`, or has logged one in the last ten minutes and may have lost a thread.
     ///
     /// For `Java heap space`, [raise the heap and the memory limit](../how-to/restart-nodes.md#change-memory-and-cpu). For `Map failed`, raise
     /// `vm.max_map_count` of the machine.

@@ -3,6 +3,10 @@
 //! An entry of the log begins with a line that has a level. The stack trace of an exception follows it. Kafka logs many
 //! lines while it shuts down, and errors that it survives, so the last fatal entry counts.
 
+use std::time::SystemTime;
+
+use jiff::Timestamp;
+
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::diagnosis::without_secrets;
@@ -19,9 +23,11 @@ pub struct LoggedError {
 }
 
 /// An entry with the level ERROR or FATAL, or an error of the JVM.
-struct ErrorEntry<'a> {
+pub(super) struct ErrorEntry<'a> {
     /// As in [`LoggedError::lines`].
-    lines: Vec<&'a str>,
+    pub lines: Vec<&'a str>,
+    /// `None` if the log was read without the timestamps of the container runtime.
+    pub logged_at: Option<SystemTime>,
     is_fatal: bool,
 }
 
@@ -100,11 +106,6 @@ pub fn last_error(log: &str) -> Option<LoggedError> {
     })
 }
 
-/// The root cause of each error in `log`, or its message if it has no exception. The newest error comes first.
-pub(crate) fn newest_errors(log: &str) -> Vec<BoundedText> {
-    error_entries(log).iter().rev().filter_map(|entry| entry.lines.last().copied()).map(without_secrets).collect()
-}
-
 /// The recent line in which a running Kafka logs that another node has rejected its login (`NetworkClient`).
 pub(crate) fn own_failed_login(log: &str) -> Option<BoundedText> {
     let is_failed_login =
@@ -120,12 +121,12 @@ pub fn own_denied_request(log: &str) -> Option<BoundedText> {
     recent.find(|line| line.contains("controller returned error CLUSTER_AUTHORIZATION_FAILED")).map(without_secrets)
 }
 
-fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
+pub(super) fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
     let mut entries: Vec<ErrorEntry<'_>> = Vec::new();
     let mut is_in_error = false;
-    for line in log.lines() {
+    for (logged_at, line) in log.lines().map(split_timestamp) {
         if JVM_ERRORS.iter().any(|start| line.starts_with(start)) {
-            entries.push(ErrorEntry { lines: vec![line], is_fatal: true });
+            entries.push(ErrorEntry { lines: vec![line], logged_at, is_fatal: true });
             is_in_error = true;
         } else if is_exception(line) {
             if is_in_error && let Some(entry) = entries.last_mut() {
@@ -135,11 +136,20 @@ fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
             is_in_error = matches!(level, "ERROR" | "FATAL");
             if is_in_error {
                 let is_fatal = level == "FATAL" || FATAL_MESSAGES.iter().any(|text| message.contains(text));
-                entries.push(ErrorEntry { lines: vec![message], is_fatal });
+                entries.push(ErrorEntry { lines: vec![message], logged_at, is_fatal });
             }
         }
     }
     entries
+}
+
+/// Kafka's own timestamps have no time zone, so only the one that the container runtime puts before a line is read.
+fn split_timestamp(line: &str) -> (Option<SystemTime>, &str) {
+    let (first_word, rest) = line.split_once(' ').unwrap_or_default();
+    match first_word.parse::<Timestamp>() {
+        Ok(timestamp) => (Some(timestamp.into()), rest),
+        Err(_) => (None, line),
+    }
 }
 
 fn level_and_message(line: &str) -> Option<(&str, &str)> {

@@ -4,6 +4,7 @@ pub(super) mod properties;
 pub(super) mod stores;
 pub(super) mod engine;
 pub(super) mod kafka_log;
+pub(super) mod logged_errors;
 pub(super) mod disk;
 pub(super) mod clock;
 pub(super) mod listeners;

@@ -12,11 +12,10 @@ use crate::health::Snapshot;
 use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, object_name};
 use crate::operations::{access, outage, recovery, replacement};
 use crate::plugin::doctor::evaluation::{ObservedCluster, snapshot_of};
-use crate::plugin::doctor::logs::MAX_CONCURRENT_READS;
 use crate::plugin::doctor::machines::Machines;
 use crate::plugin::doctor::{agents, dependencies, events, logs, next_stop, stateful_sets};
 use crate::session::ClusterSession;
-use crate::{doctor, program, session};
+use crate::{doctor, session};
 
 pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) -> DoctorReport {
     if session.pods.is_empty() || session.is_stopped() {
@@ -75,6 +74,7 @@ async fn follow_up(
 ) {
     let ObservedCluster { settings, machines, .. } = observed;
     let snapshots = doctor::snapshots(&observed.agents);
+    logs::check_running_logs(session, report).await;
     if doctor::lacks_cause(report) {
         compare_details(session, &snapshots, machines, report).await;
     }
@@ -112,27 +112,21 @@ async fn check_without_nodes(session: &ClusterSession) -> DoctorReport {
     report
 }
 
-/// Reads the whole manifests and the logs of all pods, and looks for the node that differs.
+/// Reads the whole manifests of all pods, and looks for the node that differs.
 async fn compare_details(
     session: &ClusterSession,
     snapshots: &[&Snapshot],
     machines: &Machines,
     report: &mut DoctorReport,
 ) {
-    let reads = session.pods.iter().map(|pod| {
-        let kafka = pod.kafka_container().unwrap_or_default();
-        session::read_last_lines(session.api.clone(), pod.name().to_owned(), kafka.to_owned())
-    });
-    let logs = program::run_concurrently(MAX_CONCURRENT_READS, reads).await;
     let manifests = list_manifests(session).await.unwrap_or_default();
     let mut nodes = Vec::new();
-    for (pod, log) in session.pods.iter().zip(&logs) {
+    for pod in &session.pods {
         nodes.push(NodeDetails {
             pod,
             manifest: manifests.iter().find(|manifest| object_name(manifest) == pod.name()),
             snapshot: snapshot_of(pod.name(), snapshots),
             machine: machines.of(pod),
-            log: log.as_deref().ok(),
         });
     }
     doctor::add_differences(&nodes, report, SystemTime::now());

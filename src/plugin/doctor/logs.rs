@@ -4,8 +4,10 @@
 
 use std::time::SystemTime;
 
+use crate::base::error_chain;
+use crate::diagnosis::DoctorReport;
 use crate::doctor::{ContainerFault, ContainerLog};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath};
 use crate::session::{ClusterSession, FEW_LOG_LINES};
 use crate::{doctor, program};
 
@@ -37,11 +39,42 @@ pub(super) async fn read_faults(session: &ClusterSession) -> Vec<LoggedFault<'_>
 async fn read_fault_log(api: ApiClient, pod: String, fault: ContainerFault) -> ContainerLog {
     let (container, is_previous) = fault.log();
     let pod = ApiResource::PODS.named(api.namespace(), &pod)?;
-    match api.get_text(&pod.container_log(container, is_previous, LOG_LINES)?).await {
-        // `limitBytes` would cut off the end of the log, where the error is.
-        Err(ApiError::TooLarge { .. }) => {
-            api.get_text(&pod.container_log(container, is_previous, FEW_LOG_LINES)?).await
+    read_end(&api, |lines| pod.container_log(container, is_previous, lines)).await
+}
+
+/// Adds the errors in the log of each Kafka that runs.
+pub(super) async fn check_running_logs(session: &ClusterSession, report: &mut DoctorReport) {
+    let checks = session.pods.iter().filter_map(|pod| {
+        let kafka = pod.kafka_container().filter(|kafka| pod.is_running(kafka))?;
+        Some(check_running_log(session.api.clone(), pod.name().to_owned(), kafka.to_owned()))
+    });
+
+    let mut first_error = None;
+    for result in program::run_concurrently(MAX_CONCURRENT_READS, checks).await {
+        match result {
+            Ok(of_pod) => report.append(&of_pod),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
+    }
+    if let Some(error) = first_error {
+        report.add_unchecked(format_args!("the errors in Kafka's log: {}", error_chain(&error)));
+    }
+}
+
+async fn check_running_log(api: ApiClient, pod: String, container: String) -> ApiResult<DoctorReport> {
+    let path = ApiResource::PODS.named(api.namespace(), &pod)?;
+    let log = read_end(&api, |lines| Ok(path.container_log(&container, false, lines)?.with_timestamps())).await?;
+
+    let mut report = DoctorReport::default();
+    doctor::check_logged_errors(&pod, &container, &log, SystemTime::now(), &mut report);
+    Ok(report)
+}
+
+/// `path` gets the number of lines.
+async fn read_end(api: &ApiClient, path: impl Fn(u32) -> ApiResult<ResourcePath>) -> ContainerLog {
+    match api.get_text(&path(LOG_LINES)?).await {
+        // `limitBytes` would cut off the end of the log, where the error is.
+        Err(ApiError::TooLarge { .. }) => api.get_text(&path(FEW_LOG_LINES)?).await,
         log => log,
     }
 }

@@ -1,6 +1,6 @@
 //! `kubectl kraftlet doctor`: checks a cluster from outside.
 //!
-//! It queries the API server and all agents, and reads the logs of containers that have failed. The files, disks and
+//! It queries the API server and all agents, and reads the logs of Kafka and of containers that have failed. The files, disks and
 //! handshakes of a node can be checked only by `kraftlet doctor` in its pod.
 //!
 //! This file does I/O.

@@ -13,7 +13,7 @@ use crate::doctor_pods::{
     POD, STATEFUL_SET, change_template, cluster, edit_pod, edit_status, findings, minutes_ago, warnings,
 };
 use crate::support::fake_kubectl_proxy::FakeCluster;
-use crate::support::plugin::{set_agent_status, snapshot_of};
+use crate::support::plugin::{PROXY_SCRIPT, run_plugin, set_agent_status, snapshot_of};
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 
@@ -47,10 +47,9 @@ fn three_nodes() -> FakeCluster {
 }
 
 fn set_kafka_log(proxied: &FakeCluster, pod: &str, log: &str) {
-    for lines in [100, 2000] {
-        let path = format!("{}/log?container=kafka&previous=false&tailLines={lines}", POD.replace("events-1", pod));
-        proxied.objects.put_text(&path, log);
-    }
+    let path = format!("{}/log?container=kafka&previous=false&tailLines=2000", POD.replace("events-1", pod));
+    proxied.objects.put_text(&path, log);
+    proxied.objects.put_text(&format!("{path}&timestamps=true"), log);
 }
 
 /// Each link is from one node to another. `address` replaces the one that the name has resolved to.
@@ -221,14 +220,43 @@ fn busy_broker_is_slow_and_does_not_hang() {
 }
 
 #[test]
+fn only_a_recent_lack_of_memory_is_more_than_a_note() {
+    let proxied = three_nodes();
+    let memory = "java.lang.OutOfMemoryError: unable to create native thread";
+    for (minutes, exception, want_code) in
+        [(3, memory, 1), (30, memory, 0), (3, "java.io.IOException: client java.lang.OutOfMemoryError", 0)]
+    {
+        let lines = [
+            (600, "[2026-01-01 10:00:00,000] ERROR The oldest kind (a.B)"),
+            (500, "[2026-01-01 10:00:00,000] ERROR No leader for orders-1 (a.B)"),
+            (400, "[2026-01-01 10:00:00,000] ERROR Login with password=hunter2 (a.B)"),
+            (200, "[2026-01-01 10:00:00,000] ERROR No leader for users-12 (a.B)"),
+            (minutes, "[2026-01-01 10:00:00,000] ERROR Error starting a fetcher (a.B)"),
+            (minutes, exception),
+        ];
+        let stamped = lines.map(|(minutes, line)| format!("{} {line}", minutes_ago(minutes).as_str().unwrap()));
+        set_kafka_log(&proxied, "events-2", &stamped.join("\n"));
+
+        let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+        assert_eq!(code, want_code, "{printed}");
+        assert_eq!(printed.contains("events-2: Kafka  KafkaOutOfMemory"), want_code == 1, "{printed}");
+        let notes = printed.lines().filter_map(|line| Some(line.split_once("events-2: Kafka has logged ")?.1));
+        let want = [
+            &format!("1 time, last {minutes}m ago: {exception}"),
+            "2 times, last 3h ago: No leader for users-12 (a.B)",
+            "1 time, last 6h ago: Login with password=<redacted>",
+        ];
+        assert_eq!(Vec::from_iter(notes), want);
+    }
+}
+
+#[test]
 fn unknown_fault_names_the_node_that_differs() {
     let proxied = three_nodes();
     make_unready(&proxied, "events-1");
     for (pod, password) in PODS.into_iter().zip(["hunter1", "hunter2", "hunter1"]) {
         let variables = json!([{"name": "LOGIN", "value": password}]);
         edit_pod(&proxied, pod, |pod| pod["spec"]["containers"][0]["env"] = variables);
-        let own = if pod == "events-1" { "[2026-01-01 10:00:01,000] ERROR The moon is full (a.B)" } else { "" };
-        set_kafka_log(&proxied, pod, &format!("[2026-01-01 10:00:00,000] ERROR Usual in {pod} (a.B)\n{own}"));
     }
     edit_pod(&proxied, "events-1", |pod| pod["spec"]["containers"][0]["image"] = json!("kafka:nightly"));
     edit_status(&proxied, "events-1", |snapshot| snapshot.overridden_keys.push(BoundedText::new("max.connections")));
@@ -241,7 +269,6 @@ fn unknown_fault_names_the_node_that_differs() {
         "spec.containers[kafka].image is kafka:nightly; in events-0, events-2 it is kafka:4.4.0",
         "a dynamic config of max.connections is set; in events-0, events-2 it is unset",
         "the machine's condition MemoryPressure is True; in events-0, events-2 it is unset",
-        "its Kafka has logged an error that they have not: The moon is full (a.B)",
         "PodNotReady: it is running but not ready",
     ];
     assert_eq!(check_first(&proxied, want)["evidence"], json!(evidence));

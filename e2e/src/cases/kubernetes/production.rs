@@ -33,7 +33,20 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.cluster.kubectl(&["delete", "persistentvolumes", "-l", STAND_IN_LABEL, "--wait=false"])?;
     kafka.cluster.kubectl(&["delete", "nodes", "-l", STAND_IN_LABEL])?;
 
-    running_node(kafka)
+    running_node(kafka)?;
+    cleaner_without_memory(kafka)
+}
+
+/// Kafka survives this error, and only its log shows it.
+fn cleaner_without_memory(kafka: &KafkaPods<'_>) -> Result<()> {
+    let alter = "/run/kraftlet/kafka configs --alter --entity-type brokers --entity-name 0 \
+        --add-config log.cleaner.dedupe.buffer.size=1073741824";
+    kafka.kubectl(&["exec", "events-0", "-c", "kafka", "--", "bash", "-ec", alter])?;
+    kafka.expect_findings(&[
+        "critical  events-0: Kafka  KafkaOutOfMemory",
+        "Kafka still runs",
+        "events-0: Kafka has logged",
+    ])
 }
 
 fn spread_over_machines(kafka: &KafkaPods<'_>) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Names the node that differs from its peers, if no check has found the cause of a symptom.
 //!
-//! A trait is anything with a name and a value: a field of the pod's manifest, a setting, a property of the machine, or
-//! an error in Kafka's log. There is no list of the traits that matter. A node differs in a trait if most of its peers
+//! A trait is anything with a name and a value: a field of the pod's manifest, a setting, or a property of the machine.
+//! There is no list of the traits that matter. A node differs in a trait if most of its peers
 //! agree on another value. So what every pod has of its own, such as its host name, is never a difference.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,12 +10,11 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::base::reporting::BoundedText;
 use crate::diagnosis::{
     CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, FaultStage, FindingRank, NextCommand,
 };
 use crate::doctor::checks::comparison::join_pods;
-use crate::doctor::checks::{kafka_log, pods};
+use crate::doctor::checks::pods;
 use crate::health::Snapshot;
 use crate::kubernetes::{list, text};
 use crate::workloads::ClusterPod;
@@ -27,8 +26,6 @@ pub struct NodeDetails<'a> {
     pub manifest: Option<&'a Value>,
     pub snapshot: Option<&'a Snapshot>,
     pub machine: Option<&'a Value>,
-    /// The end of Kafka's log.
-    pub log: Option<&'a str>,
 }
 
 /// Where traits come from, ordered from the most likely cause.
@@ -37,7 +34,6 @@ enum TraitSource {
     Manifest,
     Settings,
     Machine,
-    Log,
 }
 
 /// The values by their names.
@@ -50,9 +46,6 @@ struct ComparedNode<'a> {
 
 /// With a single peer, it is unknown which of the two differs.
 const MIN_AGREEING_PEERS: usize = 2;
-
-/// A fault often causes several errors, of which the newest are shown.
-const MAX_ERRORS: usize = 2;
 
 /// Kubernetes gives each pod a volume for its token, whose name ends with random letters.
 const TOKEN_VOLUME: &str = "kube-api-access-";
@@ -94,11 +87,7 @@ fn most_different<'a>(nodes: &'a [NodeDetails<'a>], known: &[DoctorFinding]) -> 
     let mut candidates = Vec::new();
     for node in compared.iter().filter(|node| suspects.len() != 1 || suspects.contains(node.name())) {
         let is_suspect = suspects.contains(node.name());
-        let mut lines = node.differences(&compared);
-        // A healthy node logs errors because of a faulty one, so errors alone do not count against it.
-        if is_suspect || !lines.is_empty() {
-            lines.extend(node.own_errors(&compared));
-        }
+        let lines = node.differences(&compared);
         if !lines.is_empty() {
             candidates.push((is_suspect, node.details.pod, lines));
         }
@@ -113,7 +102,6 @@ impl<'a> ComparedNode<'a> {
             (TraitSource::Manifest, details.manifest.map(manifest_traits)),
             (TraitSource::Settings, details.snapshot.map(settings_traits)),
             (TraitSource::Machine, details.machine.map(machine_traits)),
-            (TraitSource::Log, details.log.map(log_traits)),
         ];
         Self { details, traits: sources.into_iter().filter_map(|(source, traits)| Some((source, traits?))).collect() }
     }
@@ -122,10 +110,10 @@ impl<'a> ComparedNode<'a> {
         self.details.pod.name()
     }
 
-    /// A line for each trait in which this node differs from its peers, without errors.
+    /// A line for each trait in which this node differs from its peers.
     fn differences(&self, all: &[Self]) -> Vec<String> {
         let mut lines = Vec::new();
-        for (source, own) in self.traits.iter().filter(|(source, _)| **source != TraitSource::Log) {
+        for (source, own) in &self.traits {
             let peers = self.peers(all, *source);
             let of_peers = peers.iter().flat_map(|(_, traits)| traits.keys());
             for name in BTreeSet::from_iter(own.keys().chain(of_peers)) {
@@ -134,19 +122,6 @@ impl<'a> ComparedNode<'a> {
             }
         }
         lines
-    }
-
-    /// A line for each of the newest errors of a kind that its peers have not logged.
-    fn own_errors(&self, all: &[Self]) -> Vec<String> {
-        let peers = self.peers(all, TraitSource::Log);
-        let mut seen = BTreeSet::new();
-        let mut errors = kafka_log::newest_errors(self.details.log.unwrap_or_default());
-        errors.retain(|error| {
-            let kind = error_kind(error);
-            matches!(usual_value(&kind, &peers), Some((None, _))) && seen.insert(kind)
-        });
-        let describe = |error| format!("its Kafka has logged an error that they have not: {error}");
-        errors.into_iter().take(MAX_ERRORS).map(describe).collect()
     }
 
     /// The other pods of its StatefulSet, each with its traits from `source`, if these are known.
@@ -206,15 +181,6 @@ fn settings_traits(snapshot: &Snapshot) -> Traits {
         }
     }
     traits
-}
-
-fn log_traits(log: &str) -> Traits {
-    kafka_log::newest_errors(log).iter().map(|error| (error_kind(error), String::new())).collect()
-}
-
-/// An error without its numbers, which differ between the nodes.
-fn error_kind(error: &BoundedText) -> String {
-    error.as_str().replace(|char: char| char.is_ascii_digit(), "")
 }
 
 fn machine_traits(machine: &Value) -> Traits {
