@@ -5,6 +5,9 @@ includeObjectNames:
 - kafka.server:type=ReplicaManager,*
 - kafka.controller:type=KafkaController,*
 - kafka.network:type=RequestMetrics,name=TotalTimeMs,*
+- kafka.log:type=LogCleaner,name=DeadThreadCount
+- kafka.server:type=ReplicaFetcherManager,*
+- kafka.server:type=broker-metadata-metrics
 rules:
 - pattern: kafka.server<type=BrokerTopicMetrics, name=(\w+)PerSec, topic=(.+)><>Count
   name: kafka_topic_$1_total
@@ -24,3 +27,12 @@ rules:
   type: GAUGE
   valueFactor: 0.001
   labels: {request: $1}
+- pattern: kafka.log<type=LogCleaner, name=DeadThreadCount><>Value
+  name: kafka_cleaner_deadthreadcount
+  type: GAUGE
+- pattern: kafka.server<type=ReplicaFetcherManager, name=(DeadThreadCount|FailedPartitionsCount), clientId=Replica><>Value
+  name: kafka_fetcher_$1
+  type: GAUGE
+- pattern: kafka.server<type=broker-metadata-metrics><>metadata-(load|apply)-error-count
+  name: kafka_metadata_$1_errors
+  type: GAUGE
