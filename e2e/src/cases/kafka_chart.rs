@@ -64,10 +64,8 @@ const CHANGES: &[(&str, [bool; 2])] = &[
     ),
     ("]\nsettings: {properties: {broker: {num.partitions: 3}}}", [false, true]),
     ("]\nsettings: {properties: {controller: {delete.topic.enable: false}}}", [true, false]),
-    (
-        "]\nsettings: {properties: {all: {log.retention.hours: 1, min.insync.replicas: 1, num.io.threads: 3}}}",
-        [false, false],
-    ),
+    ("]\nsettings: {properties: {all: {log.retention.hours: 1, min.insync.replicas: 1}}}", [false, false]),
+    ("]\nsettings: {properties: {all: {num.io.threads: 3}}}", [true, true]),
     ("]\nsettings: {properties: {broker: {log.retention.ms: '${env:RETENTION}'}}}", [false, true]),
     ("]\nsettings: {properties: {all: {metric.reporters: a.B}}}", [true, true]),
     ("]\nsettings: {superUsers: ['User:CN=admin']}", [true, true]),
