@@ -70,7 +70,7 @@ storageClassName: ""
 # Further disks. Kafka uses those in settings.storage.logDirs, as in examples/two-disks.yaml.
 extraVolumeClaimTemplates: []
 
-# How long a pod must have been ready before the next one stops. With 60, clients have learnt its new address: docs/production.md.
+# How long a pod must have been ready before the next one stops. Set 60 for Java clients with the default DNS cache: docs/production.md.
 minReadySeconds: 0
 
 nodeSelector: {}

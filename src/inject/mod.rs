@@ -57,5 +57,6 @@ pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
 pub use reinjection::Reinjection;
 pub use running_revisions::RunningRevisions;
 pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
+pub use server_options::DNS_CACHE_OPTION;
 pub use settings_change::{ChangeReview, check_revision};
 pub use yaml::rewrite::{ChangedText, change_text};

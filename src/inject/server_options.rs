@@ -25,6 +25,13 @@ const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
 /// Java before 21.0.10 takes the machine's memory for the container's if the kernel lacks cgroup v1 (JDK-8347811).
 const MEMORY_OPTION: &str = "-XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT)";
 
+/// By default, the JVM keeps the address of a deleted pod for 30 s, and writes with `acks=all` wait while a follower dials it.
+/// The security property `networkaddress.cache.ttl` takes precedence (`sun.net.InetAddressCachePolicy`).
+pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=1";
+
+/// Where users put system properties.
+const OPTION_VARIABLES: [&str; 4] = [KAFKA_OPTS, "KAFKA_JVM_PERFORMANCE_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
+
 pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_console: bool) {
     // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
     if has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty() {
@@ -32,6 +39,9 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_cons
     }
 
     let mut options = Vec::new();
+    if !may_set_dns_cache(kafka) {
+        options.push(DNS_CACHE_OPTION);
+    }
     options.extend(add_memory_limit(kafka));
     options.extend(take_exporter(kafka));
     if options.is_empty() && !logs_to_console {
@@ -71,6 +81,12 @@ pub(crate) fn define_limit_before_use(variables: &mut Vec<Value>) {
         let moved = variables.remove(limit);
         variables.insert(arguments, moved);
     }
+}
+
+/// Whether the user has set the option, or has options whose values admission does not see.
+fn may_set_dns_cache(kafka: &KafkaContainer<'_>) -> bool {
+    let is_hidden = |name: &&str| has_named(kafka.list("env"), name) && find_variable(kafka, name).is_none();
+    has_option(kafka, "-Dsun.net.inetaddr.ttl=") || OPTION_VARIABLES.iter().any(is_hidden)
 }
 
 /// If the heap is a share of the container's limit, adds the variable with that limit, and returns the option for it.
@@ -116,7 +132,9 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
 
     let options = Vec::from_iter(rest.split_whitespace());
     let may_be_moved = find_variable(kafka, KAFKA_OPTS).is_some();
-    let is_injected = options.iter().all(|option| *option == MEMORY_OPTION || (may_be_moved && is_exporter(option)));
+    let is_injected = options
+        .iter()
+        .all(|option| [DNS_CACHE_OPTION, MEMORY_OPTION].contains(option) || (may_be_moved && is_exporter(option)));
     is_injected.then_some(options)
 }
 

@@ -84,7 +84,11 @@ fn logging_of_the_user_is_not_replaced() {
         let before = template(&manifest);
         let after = template(&injected(&manifest));
         let own = names(&before["spec"]["containers"][0]["env"]).len();
-        assert_eq!(names(&after["spec"]["containers"][0]["env"])[own + 1..], *want, "{manifest}");
+        let variables = &after["spec"]["containers"][0]["env"];
+        let selects_log = find(variables, "name", "EXTRA_ARGS").to_string().contains("log4j");
+        let mut added = names(variables).split_off(own + 1);
+        added.retain(|name| *name != "EXTRA_ARGS" || selects_log);
+        assert_eq!(added, want, "{manifest}");
     };
     let plain = fixture("openshift-no-user");
     let variable = |entry: &str| with_kafka_field(&plain, &format!("env: [{entry}]"));
@@ -123,6 +127,21 @@ fn injected_variables(manifest: &str) -> Value {
     assert_eq!(template(&removed)["spec"]["containers"], template(manifest)["spec"]["containers"]);
 
     template(&result)["spec"]["containers"][0]["env"].take()
+}
+
+#[test]
+fn dns_cache_is_short_unless_the_user_may_have_set_it() {
+    for (variable, want) in [
+        ("{name: KAFKA_OPTS, value: -Da=b}", true),
+        ("{name: LOG_DIR, value: /logs}", true),
+        ("{name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=30}", false),
+        ("{name: JAVA_TOOL_OPTIONS, valueFrom: {configMapKeyRef: {name: a, key: b}}}", false),
+    ] {
+        let variables =
+            injected_variables(&with_kafka_field(&fixture("openshift-no-user"), &format!("env: [{variable}]")));
+        let arguments = find(&variables, "name", "EXTRA_ARGS")["value"].as_str().unwrap();
+        assert_eq!(arguments.ends_with(" -Dsun.net.inetaddr.ttl=1"), want, "{variable}");
+    }
 }
 
 #[test]

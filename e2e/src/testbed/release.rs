@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, bail};
+use kraftlet::inject::DNS_CACHE_OPTION;
 
 use crate::cache::{TestCache, hash_of};
 use crate::machine::jdk::OLDEST_JAVA;
@@ -97,6 +98,7 @@ impl KafkaRelease {
     /// The same, with a main class that starts Kafka.
     pub fn server_by(&self, main: &str, engine: Option<&str>, properties: &Path, logs: &Path) -> Command {
         let mut command = self.java(NODE_HEAP, "node.jsa");
+        command.arg(DNS_CACHE_OPTION);
         command.arg(self.logging_to(CONSOLE_LOG_1)).arg(format!("-Dkafka.logs.dir={}", logs.display()));
         let engine = engine.map(|engine| format!(":{engine}")).unwrap_or_default();
         command.args(["-cp", &format!("{}/*{engine}", self.libs.display()), main]).arg(properties);

@@ -22,8 +22,11 @@ spec:
         image: apache/kafka:4.4.0
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
         resources: {requests: {cpu: 100m}}
+        env:
         # With this jar, a Java client loads each new certificate while it runs.
-        env: [{name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}]
+        - {name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}
+        # By default, the JVM keeps the former address of a restarted broker for 30 s.
+        - {name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=1}
         command: [bash, -ec]
         args:
         - |

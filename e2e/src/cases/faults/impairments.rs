@@ -62,7 +62,15 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
     driver.execute([Pause(PATIENCE + EXPOSURE)])?;
 
     expect_soon(context, "all pods are ready", || pods.iter().all(|pod| system.kubelet.passes(pod, "/readyz")))?;
-    expect_soon(context, "some node may stop", || pods.iter().any(|pod| system.permits_stop(pod)))
+    expect_soon(context, "some node may stop", || pods.iter().any(|pod| system.permits_stop(pod)))?;
+
+    // With its short DNS cache, Kafka looks up the absent node for each new connection.
+    let leader = driver.leader()?;
+    driver.execute([Strike(kill(&leader))])?;
+    driver.wait_for("a new leader has fenced that node", |observed| {
+        (observed.partitions.iter().map(|one| one.in_sync.len()).max() == Some(2)).then_some(())
+    })?;
+    expect_writes(context, driver)
 }
 
 /// Heartbeats and small requests pass.
@@ -76,6 +84,10 @@ pub(super) fn wrong_mtu(context: &CaseContext<'_>, system: &ProcessSystem, drive
     })?;
 
     driver.execute([Pause(EXPOSURE), Strike(kill(&sick))])?;
+    expect_writes(context, driver)
+}
+
+fn expect_writes(context: &CaseContext<'_>, driver: &Driver<'_, '_>) -> Result<()> {
     let has_writes = driver.wait_for("all partitions take writes", |observed| {
         (BTreeSet::from_iter(observed.acknowledged.iter().map(|record| record % 6)).len() == 6).then_some(())
     });
