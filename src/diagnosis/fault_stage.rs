@@ -124,7 +124,8 @@ impl FaultStage {
             | KafkaOutOfFileDescriptors | KafkaOutOfMemory | KafkaPortInUse | KafkaStoreUnreadable
             | LoginRejected | NodePrincipalDenied | PodNotInjected => Ended,
             KafkaNotResponding | KafkaNotRunning | LogRecoveryRunning => Down,
-            BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeDiffers | NodeIdDuplicate => Isolated,
+            BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeDiffers | NodeIdDuplicate
+            | ReplicationStalled => Isolated,
             PodNotReady => NotReady,
             BrokerFenced | BrokerMetadataStale | ControllerBehind | ControllerDirectoryIdMismatch
             | ControllerNotFetching | ControllerNotListed | ControllerNotVoter | EngineReportMissing

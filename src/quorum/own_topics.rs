@@ -11,6 +11,7 @@ use crate::kafka::{
     TopicDescription, TopicPartitionInfo, Uuid,
 };
 use crate::quorum::partitions::BrokerPartitions;
+use crate::quorum::progress::SampledPartition;
 
 #[derive(Debug)]
 pub struct OwnTopics {
@@ -50,6 +51,9 @@ pub enum TopicCoverage {
     /// Also those whose replicas have no log, as in an offline log directory. A removal would lose these replicas.
     Complete,
 }
+
+/// Limits what a check of progress costs the brokers.
+const MAX_SAMPLED_PARTITIONS: usize = 500;
 
 impl OwnTopics {
     pub fn new(broker: NodeId) -> Self {
@@ -174,7 +178,20 @@ impl OwnTopics {
                 partitions.add_topic(topic, config.min_insync_replicas);
             }
         }
+        partitions.progress_sample = self.progress_sample().collect();
         partitions
+    }
+
+    /// Partitions with followers in sync, spread evenly over all topics.
+    fn progress_sample(&self) -> impl Iterator<Item = SampledPartition> {
+        let all =
+            self.topics.values().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
+        let replicated = all.filter(|(_, partition)| partition.isr.len() > 1);
+        let step = replicated.clone().count().div_ceil(MAX_SAMPLED_PARTITIONS).max(1);
+        replicated.step_by(step).filter_map(|(topic, partition)| {
+            let name = (topic.name.clone(), partition.index);
+            Some(SampledPartition { name, leader: partition.leader?, in_sync: partition.isr.clone() })
+        })
     }
 
     /// The partitions whose replica on the broker is not in sync, although they have a leader to copy from.

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::Reason;
 use crate::kafka::{ListedBroker, NodeId, TopicDescription, TopicPartitionInfo};
 use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
+use crate::quorum::progress::SampledPartition;
 use crate::quorum::status::StopFinding;
 
 /// The partitions with a replica on one broker, by how a stop would affect them.
@@ -32,6 +34,8 @@ pub struct BrokerPartitions {
     pub may_stop_with: BTreeSet<NodeId>,
     /// Why a replication throttle would keep the other replicas from following a new leader.
     pub throttle_blocker: Option<StopFinding>,
+    /// Those whose progress is checked for a stop.
+    pub progress_sample: Arc<[SampledPartition]>,
     recoverable_under_min_isr: PartitionSample,
     would_fall_under_min_isr: PartitionSample,
     out_of_sync: PartitionSample,
@@ -70,6 +74,7 @@ impl BrokerPartitions {
             sole_in_sync: empty(),
             may_stop_with: BTreeSet::new(),
             throttle_blocker: None,
+            progress_sample: Arc::default(),
             recoverable_under_min_isr: empty(),
             would_fall_under_min_isr: empty(),
             out_of_sync: empty(),

@@ -51,6 +51,7 @@ const FAULTS_OF_NODE: &[Reason] = &[
     Reason::BrokerFrozen,
     Reason::KafkaSlow,
     Reason::NodeUnstable,
+    Reason::ReplicationStalled,
     Reason::ListenerNotResponding,
 ];
 

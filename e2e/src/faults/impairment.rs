@@ -24,6 +24,10 @@ pub enum Impairment {
     FullHeap {
         gc_percent: u64,
     },
+    /// The threads with this text in the first 15 characters of their names hang in their next write.
+    BlockedThreads {
+        name: &'static str,
+    },
     /// Larger packets between the pod and its peers are dropped.
     SmallMtu {
         bytes: u64,
@@ -72,6 +76,7 @@ impl fmt::Display for Impairment {
             Self::ThrottledCpu { percent } => write!(f, "runs for {percent} % of the time"),
             Self::Pauses { seconds } => write!(f, "keeps pausing for {seconds} s"),
             Self::FullHeap { gc_percent } => write!(f, "collects garbage for {gc_percent} % of the time"),
+            Self::BlockedThreads { name } => write!(f, "hangs in the threads {name}"),
             Self::SmallMtu { bytes } => write!(f, "loses packets of more than {bytes} bytes"),
             Self::PacketLoss { percent } => write!(f, "loses {percent} % of its packets"),
             Self::RejectedPort { port } => write!(f, "rejects connections to port {port}"),

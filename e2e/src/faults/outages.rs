@@ -77,7 +77,11 @@ pub fn outages(history: &History) -> Vec<Outage> {
                     }
                     Fault::WrongDns { pod, .. }
                     | Fault::LostMachine { pod }
-                    | Fault::Impaired { pod, by: Impairment::PowerLoss { .. } | Impairment::SmallMtu { .. } } => {
+                    | Fault::Impaired {
+                        pod,
+                        by:
+                            Impairment::PowerLoss { .. } | Impairment::SmallMtu { .. } | Impairment::BlockedThreads { .. },
+                    } => {
                         add(node(pod), SILENCE_UNKNOWN_FOR, &mended);
                     }
                     Fault::Partition { .. } => {

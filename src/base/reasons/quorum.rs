@@ -339,6 +339,11 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// To avoid that, raise the replication factor.
     ReplicationFactorTooLow,
 
+    /// Replicas that Kafka lists as in sync copy no records, so writes with `acks=all` wait. The broker does not count for the stop of another one.
+    ///
+    /// Check its disks and the errors in its log. If it lasts, [restart the pod](../how-to/restart-nodes.md#restart-a-node-that-hangs).
+    ReplicationStalled,
+
     /// The broker has a replication rate, or one of its topics has throttled replicas, and no reassignment has run for
     /// a minute. It affects the service while a replica of such a topic is out of sync.
     ///

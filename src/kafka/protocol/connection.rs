@@ -35,6 +35,7 @@ use crate::kafka::protocol::describe_log_dirs::{
 use crate::kafka::protocol::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
 use crate::kafka::protocol::elect_leaders::{PREFERRED, UNCLEAN, decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::protocol::endpoint::Endpoint;
+use crate::kafka::protocol::list_offsets::{LogEndOffsets, decode_list_offsets, encode_list_offsets};
 use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
 use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs};
 use crate::kafka::protocol::partial_response::PartialResponse;
@@ -258,6 +259,11 @@ impl KafkaConnection {
         let api = self.require_common_version(KafkaApi::DESCRIBE_LOG_DIRS).await?;
         let decode = |reader: WireReader<'_>| decode_describe_log_dirs(reader, api.version, partitions);
         self.send_request(api, encode_describe_log_dirs(partitions), decode).await
+    }
+
+    pub async fn log_end_offsets(&mut self, partitions: &PartitionSet) -> Result<LogEndOffsets, ConnectionError> {
+        let api = self.require_common_version(KafkaApi::LIST_OFFSETS).await?;
+        self.send_request(api, encode_list_offsets(partitions), |reader| decode_list_offsets(reader, partitions)).await
     }
 
     /// Passes the name of each resource to `add`, with its values of `keys`. Omits topics that no longer exist.

@@ -154,6 +154,7 @@ impl KafkaApi {
     /// Newer versions only add fields that are not used here.
     pub const API_VERSIONS: Self = Self { name: "ApiVersions", key: 18, oldest: 3, version: 3, acl: None };
     pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13, acl: Some("ClusterAction") };
+    pub const LIST_OFFSETS: Self = Self { name: "ListOffsets", key: 2, oldest: 6, version: 6, acl: Some("Describe") };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12, acl: Some("Describe") };
     pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7, acl: Some("Create") };
     pub const DESCRIBE_ACLS: Self =

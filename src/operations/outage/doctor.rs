@@ -30,12 +30,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_mins(2);
 /// A missing permission is reported at once. A read that fails after this time leaves the health of the cluster unknown.
 const LATE_FAILURE: Duration = Duration::from_secs(10);
 
-const UNREACHABLE: [Reason; 5] = [
+const UNREACHABLE: [Reason; 6] = [
     Reason::BrokerFrozen,
     Reason::KafkaNotResponding,
     Reason::KafkaNotRunning,
     Reason::NodeAddressMismatch,
     Reason::NodeCutOff,
+    Reason::ReplicationStalled,
 ];
 
 /// `pods` are by their node ids, and `report` must have the findings about the nodes already.

@@ -7,6 +7,7 @@ pub(super) mod metadata_follower;
 pub(super) mod partition_reader;
 pub(super) mod partition_watch;
 pub(super) mod listener_checks;
+pub(super) mod progress_check;
 pub(super) mod peer_queries;
 pub(super) mod peer_addresses;
 pub(super) mod handover_limit;

@@ -76,6 +76,7 @@ impl PeerLoop {
     async fn serve(&mut self, request: PeerCheckRequest) {
         let all_queried_at = self.stop_check.borrow().all_queried_at;
         if all_queried_at.is_none_or(|at| at + MAX_QUERY_AGE < request.requested_at) {
+            self.start_progress_check().await;
             self.query(&peers(&self.context)).await;
         }
         // The caller may have stopped waiting.
@@ -89,11 +90,20 @@ impl PeerLoop {
                 return;
             }
         }
+        if matches!(self.stop_check.borrow().shutdown, ShutdownPhase::Waiting { .. }) {
+            self.start_progress_check().await;
+        }
+
         self.turn = self.turn.wrapping_add(1);
         let selected = select_peers(peers(&self.context), &self.stop_check.borrow(), self.turn);
         let responded = self.query(&selected).await;
         self.query_last_addresses(&selected, &responded).await;
         self.addresses.refresh(&self.context, &selected, &responded).await;
+    }
+
+    async fn start_progress_check(&mut self) {
+        let sample = self.stop_check.borrow().progress_sample();
+        self.queries.start_progress_check(&self.context, sample).await;
     }
 
     /// Returns the peers whose agents have responded.
@@ -117,6 +127,7 @@ impl PeerLoop {
             stop_check.presences.record(node.node_id, reported.map(|stop| stop.phase), steady_now());
         }
         stop_check.record_peers(reports, &all);
+        stop_check.is_progress_checked = self.queries.progress.has_recent_report();
         if all.iter().all(|peer| selected.iter().any(|node| node.node_id == peer.node_id)) {
             stop_check.all_queried_at = Some(began_at);
         }

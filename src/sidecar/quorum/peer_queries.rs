@@ -4,6 +4,7 @@
 //! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
@@ -19,9 +20,12 @@ use crate::health::{AwaitedTrust, PeerStatus};
 use crate::kafka::NodeId;
 use crate::pki::is_unknown_ca;
 use crate::program::run_concurrently;
-use crate::quorum::{PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, StopFinding, UnknownPeer, VitalSigns};
+use crate::quorum::{
+    PeerFailures, PeerLink, PeerShutdown, QuorumEvaluation, SampledPartition, StopFinding, UnknownPeer, VitalSigns,
+};
 use crate::reload::ListenerPurpose;
 use crate::sidecar::quorum::listener_checks::{BusyPeers, ListenerChecks};
+use crate::sidecar::quorum::progress_check::ProgressCheck;
 
 /// The result of one query of some peers. A peer that is down has only its link.
 #[derive(Debug, Default)]
@@ -47,6 +51,7 @@ pub(crate) struct PeerQueries {
     listeners: ListenerChecks,
     failures: PeerFailures,
     busy: BusyPeers,
+    pub progress: ProgressCheck,
 }
 
 type AgentResponse = Result<PeerStatus, AgentError>;
@@ -55,6 +60,15 @@ type AgentResponse = Result<PeerStatus, AgentError>;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl PeerQueries {
+    /// The following queries include its result.
+    pub(crate) async fn start_progress_check(&mut self, context: &SidecarContext, sample: Arc<[SampledPartition]>) {
+        self.endpoints.refresh(context);
+        let own = self.endpoints.own_broker.clone().map(|endpoint| (context.channels.node_id, endpoint));
+        let brokers = self.endpoints.other_brokers.iter().cloned().chain(own);
+        let extra_time = self.busy.values().map(|times| times.extra_time()).fold(context.extra_time(), Duration::max);
+        self.progress.start(sample, brokers, extra_time).await;
+    }
+
     /// `fetching` are the nodes that fetch from the leader of the quorum.
     pub(crate) async fn query(
         &mut self,
@@ -66,9 +80,10 @@ impl PeerQueries {
         let queried_at = steady_now();
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let node_ids: Vec<NodeId> = peers.iter().map(|node| node.node_id).collect();
-        let (listeners, responses) = tokio::join!(
+        let (listeners, responses, ()) = tokio::join!(
             self.listeners.check(&self.endpoints, &node_ids, deadline),
-            query_agents(context, peers, deadline)
+            query_agents(context, peers, deadline),
+            self.progress.wait(deadline)
         );
 
         self.update_busy_peers(&node_ids, &responses, fetching);
@@ -82,6 +97,7 @@ impl PeerQueries {
         }
         self.failures.record(&mut reports.links, queried_at);
         reports.compare_vitals(&context.state.own_vitals.get());
+        self.progress.exclude_stalled_brokers(&mut reports.links);
         // If this broker takes no new clients either, they lose nothing by its restart.
         if context.publisher.latest().silent_listener().is_none() {
             reports.exclude_silent_brokers();

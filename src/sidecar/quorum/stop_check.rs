@@ -4,6 +4,7 @@
 //! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::base::steady_now;
@@ -12,7 +13,7 @@ use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::quorum::{
     JointStop, NodeConfig, PeerLinks, PeerPresences, PeerShutdown, PeerShutdownPhase, QuorumEvaluation,
-    QuorumEvaluator, ShutdownPhase, StopDecision, StopInputs, UnknownPeer,
+    QuorumEvaluator, SampledPartition, ShutdownPhase, StopDecision, StopInputs, UnknownPeer,
 };
 use crate::sidecar::quorum::peer_queries::{PeerReports, unknown_peer};
 
@@ -28,6 +29,8 @@ pub(crate) struct StopCheck {
     quorums: Option<Vec<(NodeId, QuorumEvaluation)>>,
     /// When the last query of all peers began.
     pub all_queried_at: Option<SystemTime>,
+    /// Whether the last query included a recent check of progress.
+    pub is_progress_checked: bool,
 }
 
 impl StopCheck {
@@ -41,6 +44,7 @@ impl StopCheck {
             unknown: peers.iter().map(|node| unknown_peer(node, "its agent has not been queried yet")).collect(),
             quorums: None,
             all_queried_at: None,
+            is_progress_checked: false,
         }
     }
 
@@ -82,6 +86,12 @@ impl StopCheck {
     /// The nodes that had fetched within the fetch timeout when a leader last responded.
     pub(crate) fn fetching_nodes(&self) -> BTreeSet<NodeId> {
         self.evaluator.history.last_report.iter().flat_map(|report| report.fetched.keys().copied()).collect()
+    }
+
+    /// Empty if the current leaders of the partitions are unknown.
+    pub(crate) fn progress_sample(&self) -> Arc<[SampledPartition]> {
+        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.evaluator.partitions_failure.is_none());
+        partitions.map(|partitions| Arc::clone(&partitions.progress_sample)).unwrap_or_default()
     }
 
     /// Whether all peers have to be queried every second.

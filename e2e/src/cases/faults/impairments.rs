@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use serde_json::Value;
 
 use crate::agent::READ_PORT;
 use crate::cases::faults::{EXPOSURE, REACTION_DEADLINE, follower, kill, wait_until_stoppable};
@@ -92,6 +93,36 @@ fn expect_writes(context: &CaseContext<'_>, driver: &Driver<'_, '_>) -> Result<(
         (BTreeSet::from_iter(observed.acknowledged.iter().map(|record| record % 6)).len() == 6).then_some(())
     });
     context.verify_that("without that node, all partitions take writes", has_writes)
+}
+
+/// The broker responds and sends its heartbeats, and Kafka lists it as in sync for another half minute.
+pub(super) fn stalled_follower(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    let healthy = driver.leader()?;
+    let sick = follower(driver)?;
+    wait_until_stoppable(system, &healthy)?;
+    let fault = Fault::Impaired { pod: sick.clone(), by: Impairment::BlockedThreads { name: "ReplicaFetcher" } };
+    driver.execute([Strike(fault.clone()), Pause(EXPOSURE / 2)])?;
+
+    let doctor = system.doctor()?;
+    let first = serde_json::from_str::<Value>(&doctor.stdout)?["findings"][0].take();
+    let may_stop = [&healthy, &sick].map(|pod| system.permits_stop(pod));
+    context.note(doctor.output());
+    context.verify_observed(
+        "only the stalled node may stop",
+        may_stop == [false, true],
+        format_args!("{may_stop:?}"),
+    )?;
+    context.verify(
+        "doctor fails, and names it first",
+        doctor.code() == 1 && first["subject"] == format!("{sick}: Kafka"),
+    )?;
+
+    // The rules judge this stop, which must wait until the follower copies again.
+    driver.execute([Begin(Work::Stop(healthy)), Pause(EXPOSURE / 2), Mend(fault)])
 }
 
 /// The node responds between its pauses, and a drain asks until it gets a yes.

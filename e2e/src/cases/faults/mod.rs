@@ -73,6 +73,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         scripted("impaired/slow-brokers", DEDICATED, impairments::slow_brokers),
         scripted("impaired/slow-dns", COMBINED, impairments::slow_dns),
         scripted("impaired/wrong-mtu", COMBINED, impairments::wrong_mtu),
+        scripted("impaired/stalled-follower", COMBINED, impairments::stalled_follower),
         scripted("impaired/pauses", COMBINED, impairments::pauses),
         scripted("impaired/rejected-agents", COMBINED, impairments::rejected_agents),
         scripted("impaired/offline-partitions", COMBINED, impairments::offline_partitions),

@@ -101,6 +101,7 @@ impl Machines {
             command.arg(format!("LD_PRELOAD={}:{}", library.display(), slow_calls.display())).args(ONLY_WALL_CLOCK);
             command.arg(format!("FSYNC_DELAY_FILE={}", self.file(name, "fsync").display()));
             command.arg(format!("DNS_DELAY_FILE={}", self.file(name, "dns").display()));
+            command.arg(format!("BLOCKED_THREADS_FILE={}", self.file(name, "threads").display()));
             command.arg(format!("GC_PERCENT_FILE={}", self.file(name, "gc").display()));
             command.arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.file(name, "clock").display()));
         }
@@ -139,6 +140,8 @@ impl Machines {
             replace_file(&self.file(name, "fsync"), delay.to_string())?;
             let delay = if let Some(Impairment::SlowDns { millis }) = impairment { millis } else { 0 };
             replace_file(&self.file(name, "dns"), delay.to_string())?;
+            let blocked = if let Some(Impairment::BlockedThreads { name }) = impairment { name } else { "" };
+            replace_file(&self.file(name, "threads"), blocked)?;
             let share = if let Some(Impairment::FullHeap { gc_percent }) = impairment { gc_percent } else { 0 };
             replace_file(&self.file(name, "gc"), share.to_string())?;
         }

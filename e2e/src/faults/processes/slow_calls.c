@@ -1,11 +1,14 @@
 // For LD_PRELOAD. Delays each sync by the milliseconds in the file $FSYNC_DELAY_FILE, and each lookup by those in $DNS_DELAY_FILE.
+// Blocks each write of the threads whose names contain the text in $BLOCKED_THREADS_FILE.
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -49,4 +52,25 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     delay("DNS_DELAY_FILE");
     __typeof__(getaddrinfo) *original = dlsym(RTLD_NEXT, "getaddrinfo");
     return original(name, service, hints, result);
+}
+
+// Signal handlers write too, so this allocates nothing.
+static int is_thread_blocked(void) {
+    const char *path = getenv("BLOCKED_THREADS_FILE");
+    int file = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0) {
+        return 0;
+    }
+    char blocked[16] = {0};
+    char name[16] = {0};
+    ssize_t length = read(file, blocked, sizeof blocked - 1);
+    close(file);
+    return length > 0 && prctl(PR_GET_NAME, name) == 0 && strstr(name, blocked) != NULL;
+}
+
+ssize_t write(int descriptor, const void *bytes, size_t count) {
+    while (is_thread_blocked()) {
+        poll(NULL, 0, 100);
+    }
+    return syscall(SYS_write, descriptor, bytes, count);
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::agent_api::AgentError;
 use crate::base::Reason;
-use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::agents::{AgentReport, FROZEN_REMEDY};
 use crate::doctor::checks::comparison::join_pods;
 use crate::doctor::checks::pods;
@@ -48,6 +48,8 @@ enum LinkFault {
     Silent,
     /// Kafka responds now, but has failed repeatedly.
     Unstable,
+    /// Kafka responds, but holds back commits.
+    Stalled,
 }
 
 /// A NetworkPolicy takes some seconds to apply to the address of a new pod.
@@ -91,6 +93,9 @@ pub fn compare_links(
         }
     }
     failed.retain(|link| !link.is_expected(now));
+    let stalled = Vec::from_iter(failed.extract_if(.., |link| link.fault == LinkFault::Stalled));
+    reached.extend(stalled.iter().map(|link| link.to.name()));
+
     let mut findings = Vec::from_iter(nodes.values().filter_map(|node| take_unstable(node, &mut failed)));
     for node in nodes.values().filter(|node| !reached.contains(node.name())) {
         findings.extend(take_failed_kafka(node, &mut failed));
@@ -105,7 +110,18 @@ pub fn compare_links(
         let can_move = is_only_fault && finding.reason == Reason::NodeCutOff;
         findings.push(if can_move { finding.with_evidence_lines(node.move_hint(pods)) } else { finding });
     }
+
+    // Any other fault of a node or a connection stalls replication too, and not only on that node.
+    if findings.iter().all(|finding| finding.severity == DoctorSeverity::Warning) {
+        findings.extend(stalled.iter().map(stall_finding));
+    }
     findings
+}
+
+fn stall_finding(link: &FailedLink<'_>) -> DoctorFinding {
+    let kafka = CheckedObject::of_pod(DoctorArea::Kafka, link.to.name(), "Kafka");
+    let found = kafka.critical(Reason::ReplicationStalled, "it holds back commits, so writes with acks=all wait");
+    found.with_evidence(&link.detail).with_next(NextCommand::PlanRestart)
 }
 
 /// Removes the links to a node that has failed repeatedly. If only one peer reports that, the fault may be its own.
@@ -250,6 +266,7 @@ impl<'a> FailedLink<'a> {
             Some(Reason::KafkaNotRunning | Reason::BrokerFenced) => LinkFault::Refused,
             Some(Reason::PeerNotResponding | Reason::BrokerFrozen) => LinkFault::Silent,
             Some(Reason::NodeUnstable) => LinkFault::Unstable,
+            Some(Reason::ReplicationStalled) => LinkFault::Stalled,
             Some(Reason::IssuerNotTrusted) => LinkFault::UnknownCa,
             _ => LinkFault::Other,
         };
@@ -271,7 +288,9 @@ impl<'a> FailedLink<'a> {
             LinkFault::Network | LinkFault::UnknownCa => self.to.has_started_within(NETWORK_SETUP),
             // An agent also reports a fenced peer in this way, which has a finding of its own.
             LinkFault::Refused => !is_ready || self.to.is_fenced(),
-            LinkFault::Other | LinkFault::Silent | LinkFault::Unstable => !is_ready && pods::is_new(self.to.pod, now),
+            LinkFault::Other | LinkFault::Silent | LinkFault::Unstable | LinkFault::Stalled => {
+                !is_ready && pods::is_new(self.to.pod, now)
+            }
         }
     }
 }
