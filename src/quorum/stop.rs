@@ -10,6 +10,8 @@
 //!   there is a note and no wait, unless the settings have more controllers that are about to get a vote.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
 //!   cluster until it has none. For five minutes it also waits for its replicas of partitions that are below their minimum.
+//! * A broker that has been stuck for a minute may itself keep the replicas of running brokers from catching up. It then
+//!   waits only if it has the last replica in sync.
 //! * A peer counts for neither unless it can be reached by its name ([`crate::quorum::peer_links`]).
 //! * During an election both wait. It takes seconds.
 //! * A quorum that lacks a majority of running voters, is wedged, or has had no leader for a minute gets no worse if
@@ -33,7 +35,7 @@ use crate::base::Reason;
 use crate::cluster::{ProcessRoles, QuorumKind};
 use crate::kafka::NodeId;
 use crate::quorum::evaluator::QuorumEvaluator;
-use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
+use crate::quorum::peer_links::{PeerLink, PeerLinks, SpareRole, describe_unavailable};
 use crate::quorum::quorum_state::{describe_lagging_voters, format_voter_count};
 use crate::quorum::removal;
 use crate::quorum::status::{BrokerStatus, QuorumState, QuorumVoter, StopDecision, StopFinding, VoterStatus};
@@ -80,6 +82,9 @@ pub(super) const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(3);
 
 /// A replica that is out of sync for longer may be stuck, and a restart of its broker may repair it.
 const MAX_CATCH_UP_TIME: Duration = Duration::from_mins(5);
+
+/// A broker that is frozen or has stale metadata for longer is not just busy.
+const STUCK_AFTER: Duration = Duration::from_mins(1);
 
 impl StopInputs<'_> {
     /// The blockers are sorted: the quorum, its partitions, its peers. The caller adds when the node was released.
@@ -279,7 +284,11 @@ impl StopInputs<'_> {
             let draining =
                 (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
             let mut blockers = isr.blockers();
-            if blockers.is_empty() {
+            if self.is_stuck_among_running_brokers() {
+                blockers.retain(|blocker| {
+                    !matches!(blocker.reason.known(), Some(Reason::PartitionsAtMinIsr | Reason::PartitionsUnderMinIsr))
+                });
+            } else if blockers.is_empty() {
                 let catch_up_blocker = || self.may_catch_up().then(|| isr.catch_up_blocker()).flatten();
                 blockers.extend(isr.spare_blocker(self.links).or_else(catch_up_blocker));
             }
@@ -289,6 +298,18 @@ impl StopInputs<'_> {
         let longest = format_seconds(MAX_OBSERVATION_AGE);
         let message = format!("no broker has reported the in-sync replicas in the last {longest}");
         vec![StopFinding::new(Reason::IsrNotObserved, message)]
+    }
+
+    fn is_stuck_among_running_brokers(&self) -> bool {
+        let Some(broker) = &self.evaluator.broker else { return false };
+        let is_stuck = matches!(broker.status, BrokerStatus::Frozen | BrokerStatus::Stale)
+            && self.age(broker.since) >= STUCK_AFTER;
+
+        // A peer may stall only because of this broker.
+        let runs = |link: &PeerLink| link.failure.is_none() || link.has_reason(&[Reason::ReplicationStalled]);
+        let config = &self.evaluator.config;
+        let mut others = config.brokers.iter().filter(|id| **id != config.node_id);
+        is_stuck && config.other_brokers() > 0 && others.all(|id| self.links.own.get(id).is_some_and(runs))
     }
 
     /// Whether the broker has begun to serve, or partitions to lack replicas, only a short time ago.

@@ -11,7 +11,7 @@ use crate::quorum::evaluator::QuorumEvaluator;
 use crate::quorum::node_config::NodeConfig;
 use crate::quorum::observation::{ControllerResponse, QueriedController, QuorumObservation};
 use crate::quorum::partitions::BrokerPartitions;
-use crate::quorum::peer_links::PeerLinks;
+use crate::quorum::peer_links::{PeerLink, PeerLinks};
 use crate::quorum::status::{BrokerEvaluation, BrokerStatus, QuorumEvaluation, QuorumState};
 use crate::quorum::stop::{PeerShutdown, PeerShutdownPhase, StopInputs};
 use crate::quorum::testing::{
@@ -216,6 +216,26 @@ fn broker_waits_for_its_replica_of_a_partition_below_the_minimum() {
     evaluator.partitions = Some(in_sync(&[102]));
     evaluator.broker = Some(BrokerEvaluation { since: at(NOW - 300), ..broker(BrokerStatus::Unfenced) });
     assert_eq!(reasons(&stop_inputs(&evaluator)).0, [""; 0]);
+}
+
+#[test]
+fn stuck_broker_waits_only_with_the_last_replica_in_sync() {
+    let running = PeerLink::reached(node(103), None);
+    let down = failed_link(103, Reason::KafkaNotRunning);
+    for (seconds, replicas, third, want) in [
+        (60, &[101, 102][..], Some(&running), &[][..]),
+        (59, &[101, 102], Some(&running), &["PartitionsAtMinIsr"]),
+        (60, &[101, 102], Some(&down), &["PartitionsAtMinIsr"]),
+        (60, &[101, 102], None, &["PartitionsAtMinIsr"]),
+        (60, &[101], Some(&running), &["OtherReplicasNotInSync"]),
+    ] {
+        let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
+        evaluator.broker = Some(BrokerEvaluation { since: at(NOW - seconds), ..broker(BrokerStatus::Stale) });
+        evaluator.partitions = Some(in_sync(replicas));
+        let peers = third.cloned().into_iter().chain([PeerLink::reached(node(102), None)]);
+        let links = PeerLinks { own: peers.map(|link| (link.node_id, link)).collect(), ..PeerLinks::default() };
+        assert_eq!(reasons(&StopInputs { links: &links, ..stop_inputs(&evaluator) }).0, want, "{seconds} {third:?}");
+    }
 }
 
 #[test]

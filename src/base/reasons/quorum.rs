@@ -39,7 +39,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The broker has old cluster metadata.
     ///
-    /// Check its load and its connection to the controllers.
+    /// Check its load and its connection to the controllers. If it lasts, [restart the pod](../how-to/restart-nodes.md#restart-a-node-that-hangs).
     BrokerMetadataStale,
 
     /// The broker has its share of the replicas of every topic, as far as the racks allow. The message names a

@@ -125,6 +125,29 @@ pub(super) fn stalled_follower(
     driver.execute([Begin(Work::Stop(healthy)), Pause(EXPOSURE / 2), Mend(fault)])
 }
 
+/// The thread that applies metadata hangs in the logger. So a restarted peer cannot rejoin the partitions of that broker.
+pub(super) fn stuck_leader(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    let leader = driver.leader()?;
+    let sick = follower(driver)?;
+    let restarted = ["demo-0", "demo-1", "demo-2"].into_iter().find(|pod| *pod != leader && *pod != sick);
+    let restart = kill(restarted.context("there is no third node")?);
+    wait_until_stoppable(system, &sick)?;
+
+    driver.execute([impair(&sick, Impairment::BlockedThreads { name: "-metadat" }), Strike(restart.clone())])?;
+    driver.execute([Pause(EXPOSURE), Mend(restart), Pause(EXPOSURE)])?;
+    let doctor = system.doctor()?;
+    context.note(doctor.output());
+    context.verify("doctor fails", doctor.code() != 0)?;
+
+    expect_soon(context, "the stuck node may stop", || system.permits_stop(&sick))?;
+    driver.execute([Strike(kill(&sick))])?;
+    expect_writes(context, driver)
+}
+
 /// The node responds between its pauses, and a drain asks until it gets a yes.
 pub(super) fn pauses(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     let sick = follower(driver)?;
