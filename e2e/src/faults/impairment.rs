@@ -35,6 +35,8 @@ pub enum Impairment {
     PacketLoss {
         percent: u64,
     },
+    /// Between the pod and its peers, only established connections work.
+    NoNewConnections,
     /// Connections from the peers are reset.
     RejectedPort {
         port: u16,
@@ -79,6 +81,7 @@ impl fmt::Display for Impairment {
             Self::BlockedThreads { name } => write!(f, "hangs in the threads {name}"),
             Self::SmallMtu { bytes } => write!(f, "loses packets of more than {bytes} bytes"),
             Self::PacketLoss { percent } => write!(f, "loses {percent} % of its packets"),
+            Self::NoNewConnections => write!(f, "loses new connections"),
             Self::RejectedPort { port } => write!(f, "rejects connections to port {port}"),
             Self::PowerLoss { seconds } => write!(f, "loses its power, and the records of {seconds} s"),
             Self::OldSnapshot { seconds } => write!(f, "returns with a disk that is {seconds} s old"),

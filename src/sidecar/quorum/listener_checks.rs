@@ -71,6 +71,10 @@ impl ListenerChecks {
         run_concurrently(checks.len(), checks).await
     }
 
+    pub(crate) fn disconnect(&mut self, peer: NodeId) {
+        self.listeners.retain(|(node_id, _), _| *node_id != peer);
+    }
+
     /// Makes a link of the listeners of each peer, and closes the connections that the next check does not need.
     pub(crate) async fn evaluate(
         &mut self,

@@ -90,6 +90,10 @@ impl PeerQueries {
         let links = self.listeners.evaluate(listeners, &self.busy).await;
         let mut reports = PeerReports { links, ..PeerReports::default() };
         for (node, response) in peers.iter().zip(responses) {
+            // A firewall may drop only new connections. The kept ones would hide that.
+            if matches!(response, Ok(Err(AgentError::Unreachable(DialError::ConnectTimedOut { .. })))) {
+                self.listeners.disconnect(node.node_id);
+            }
             match response {
                 Ok(response) => reports.add(node.node_id, node.pool.roles, queried_at, response),
                 Err(cause) => reports.unknown.push(unknown_peer(node, &cause)),

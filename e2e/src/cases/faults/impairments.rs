@@ -76,9 +76,27 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
 
 /// Heartbeats and small requests pass.
 pub(super) fn wrong_mtu(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    half_connected(context, system, driver, Impairment::SmallMtu { bytes: 1400 })
+}
+
+/// As with a full table of connection tracking, or a changed firewall.
+pub(super) fn no_new_connections(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    half_connected(context, system, driver, Impairment::NoNewConnections)
+}
+
+fn half_connected(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+    by: Impairment,
+) -> Result<()> {
     wait_until_stoppable(system, &driver.leader()?)?;
     let sick = follower(driver)?;
-    driver.execute([impair(&sick, Impairment::SmallMtu { bytes: 1400 }), Pause(EXPOSURE)])?;
+    driver.execute([impair(&sick, by), Pause(EXPOSURE)])?;
     verify_diagnosis(context, driver)?;
     expect_soon(context, "doctor prints how to stop that node", || {
         system.doctor().is_ok_and(|doctor| doctor.stdout.contains(&format!("kubectl delete pod {sick} ")))

@@ -182,6 +182,7 @@ impl Machines {
             Impairment::PacketLoss { percent } => {
                 Some(format!("ip saddr {senders} numgen random mod 100 < {percent} drop"))
             }
+            Impairment::NoNewConnections => Some(format!("ip saddr {senders} tcp flags & (syn | ack) == syn drop")),
             Impairment::RejectedPort { port } if pod == receiver => {
                 Some(format!("ip saddr {senders} tcp dport {port} reject with tcp reset"))
             }
