@@ -37,6 +37,8 @@ pub enum Impairment {
     },
     /// Between the pod and its peers, only established connections work.
     NoNewConnections,
+    /// Packets to the listener for clients are dropped, except those of the pod itself.
+    DeadClientAddress,
     /// Connections from the peers are reset.
     RejectedPort {
         port: u16,
@@ -82,6 +84,7 @@ impl fmt::Display for Impairment {
             Self::SmallMtu { bytes } => write!(f, "loses packets of more than {bytes} bytes"),
             Self::PacketLoss { percent } => write!(f, "loses {percent} % of its packets"),
             Self::NoNewConnections => write!(f, "loses new connections"),
+            Self::DeadClientAddress => write!(f, "is unreachable at its address for clients"),
             Self::RejectedPort { port } => write!(f, "rejects connections to port {port}"),
             Self::PowerLoss { seconds } => write!(f, "loses its power, and the records of {seconds} s"),
             Self::OldSnapshot { seconds } => write!(f, "returns with a disk that is {seconds} s old"),

@@ -163,7 +163,7 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A listener refuses or closes connections.
     ///
-    /// Read the Kafka log of the pod. Check the network policy.
+    /// Read the Kafka log of the pod. Check the network policy, and the Service, DNS record or route of an advertised address.
     ListenerUnreachable,
 
     /// The listeners do not present the new leaf yet. The clients inside Kafka load it together with them, so their

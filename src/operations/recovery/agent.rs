@@ -96,6 +96,11 @@ async fn respond(
             let outage = outage::read_outage(broker, &query).await;
             Ok(RecoveryResponse::Outage(Box::new(outage.map_err(broker_error)?)))
         }
+        RecoveryRequest::Addresses => {
+            let current = context.controllers();
+            let peers = current.nodes.iter().filter(|peer| peer.node_id != inputs.node.node_id);
+            Ok(RecoveryResponse::Addresses(outage::dial_addresses(&inputs.cluster, peers).await))
+        }
         RecoveryRequest::Record(_)
         | RecoveryRequest::BeginSeed
         | RecoveryRequest::WriteSeed { .. }

@@ -218,7 +218,8 @@ impl NodeRecovery {
             RecoveryRequest::Partitions
             | RecoveryRequest::Elect(_)
             | RecoveryRequest::Copies(_)
-            | RecoveryRequest::Outage(_) => {
+            | RecoveryRequest::Outage(_)
+            | RecoveryRequest::Addresses => {
                 return Err(ReportedError::retryable(Reason::RecoveryUnfinished, "Kafka has not been started yet"));
             }
         }

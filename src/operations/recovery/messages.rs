@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::kafka::{NodeId, Uuid};
-use crate::operations::outage::{OutageQuery, PartitionOutage};
+use crate::operations::outage::{DialedAddress, OutageQuery, PartitionOutage};
 use crate::operations::replacement::{CopyQuery, CopyReport};
 use crate::state::LogPosition;
 
@@ -41,6 +41,7 @@ pub enum RecoveryRequest {
     Copies(CopyQuery),
     /// For `doctor`.
     Outage(OutageQuery),
+    Addresses,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +53,7 @@ pub enum RecoveryResponse {
     Partitions(BrokerPartitions),
     Copies(Box<CopyReport>),
     Outage(Box<PartitionOutage>),
+    Addresses(Vec<DialedAddress>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

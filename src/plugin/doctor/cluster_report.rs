@@ -82,6 +82,7 @@ async fn follow_up(
     // What clients notice.
     outage::check_outage(session, &snapshots, &agents::pods_by_id(settings, &observed.agents), orders_port, report)
         .await;
+    outage::check_addresses(session, &snapshots, orders_port, report).await;
     let applications = access::check_applications(session, settings, report).await;
     access::check_clients(session, &snapshots, &applications, orders_port, report).await;
     let published = session::published_data(session).await;

@@ -166,6 +166,21 @@ pub(super) fn stuck_leader(
     expect_writes(context, driver)
 }
 
+/// As with a wrong Service of one broker. The nodes work, and a third of the writes fail.
+pub(super) fn dead_address(
+    context: &CaseContext<'_>,
+    system: &ProcessSystem,
+    driver: &mut Driver<'_, '_>,
+) -> Result<()> {
+    driver.execute([Pause(PATIENCE)])?;
+    let doctor = system.doctor()?;
+    let is_checked = doctor.code() == 0 && !doctor.stdout.contains("advertised address");
+    context.verify_observed("doctor accepts addresses that work", is_checked, doctor.output())?;
+
+    driver.execute([impair("demo-1", Impairment::DeadClientAddress)])?;
+    verify_diagnosis(context, driver)
+}
+
 /// The node responds between its pauses, and a drain asks until it gets a yes.
 pub(super) fn pauses(context: &CaseContext<'_>, system: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     let sick = follower(driver)?;

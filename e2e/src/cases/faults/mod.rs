@@ -76,6 +76,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         scripted("impaired/stalled-follower", COMBINED, impairments::stalled_follower),
         scripted("impaired/stuck-leader", COMBINED, impairments::stuck_leader),
         scripted("impaired/no-new-connections", COMBINED, impairments::no_new_connections),
+        scripted("impaired/dead-address", COMBINED, impairments::dead_address),
         scripted("impaired/pauses", COMBINED, impairments::pauses),
         scripted("impaired/rejected-agents", COMBINED, impairments::rejected_agents),
         scripted("impaired/offline-partitions", COMBINED, impairments::offline_partitions),

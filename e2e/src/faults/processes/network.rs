@@ -183,6 +183,7 @@ impl Machines {
                 Some(format!("ip saddr {senders} numgen random mod 100 < {percent} drop"))
             }
             Impairment::NoNewConnections => Some(format!("ip saddr {senders} tcp flags & (syn | ack) == syn drop")),
+            Impairment::DeadClientAddress if pod == receiver => Some("tcp dport 9092 drop".to_owned()),
             Impairment::RejectedPort { port } if pod == receiver => {
                 Some(format!("ip saddr {senders} tcp dport {port} reject with tcp reset"))
             }
