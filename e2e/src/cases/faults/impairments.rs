@@ -68,9 +68,6 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
     // With its short DNS cache, Kafka looks up the absent node for each new connection.
     let leader = driver.leader()?;
     driver.execute([Strike(kill(&leader))])?;
-    driver.wait_for("a new leader has fenced that node", |observed| {
-        (observed.partitions.iter().map(|one| one.in_sync.len()).max() == Some(2)).then_some(())
-    })?;
     expect_writes(context, driver)
 }
 
@@ -107,6 +104,9 @@ fn half_connected(
 }
 
 fn expect_writes(context: &CaseContext<'_>, driver: &Driver<'_, '_>) -> Result<()> {
+    driver.wait_for("the partitions do without the killed node", |observed| {
+        (observed.partitions.iter().map(|one| one.in_sync.len()).max() == Some(2)).then_some(())
+    })?;
     let has_writes = driver.wait_for("all partitions take writes", |observed| {
         (BTreeSet::from_iter(observed.acknowledged.iter().map(|record| record % 6)).len() == 6).then_some(())
     });
