@@ -22,6 +22,11 @@ impl<T> BackgroundTask<T> {
         self.running.is_none() && self.started_at.is_none_or(|began| began.elapsed() >= interval)
     }
 
+    /// Whether a task has started, and its result has not been taken.
+    pub(crate) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
     /// Takes a task that was just spawned. It needs a deadline of its own, or a blocking thread if a disk may hang.
     pub(crate) fn start(&mut self, task: JoinHandle<T>) {
         self.started_at = Some(Instant::now());

@@ -36,6 +36,8 @@ pub struct BrokerPartitions {
     pub throttle_blocker: Option<StopFinding>,
     /// Those whose progress is checked for a stop.
     pub progress_sample: Arc<[SampledPartition]>,
+    /// Whether a partition with another leader would lack replicas in sync without this broker.
+    pub is_needed_as_follower: bool,
     recoverable_under_min_isr: PartitionSample,
     would_fall_under_min_isr: PartitionSample,
     out_of_sync: PartitionSample,
@@ -75,6 +77,7 @@ impl BrokerPartitions {
             may_stop_with: BTreeSet::new(),
             throttle_blocker: None,
             progress_sample: Arc::default(),
+            is_needed_as_follower: false,
             recoverable_under_min_isr: empty(),
             would_fall_under_min_isr: empty(),
             out_of_sync: empty(),
@@ -126,6 +129,9 @@ impl BrokerPartitions {
                 by_broker.entry(*other).or_default().add(topic, partition.index);
             }
         }
+        let follows = partition.isr.contains(&self.broker) && partition.leader != Some(self.broker);
+        self.is_needed_as_follower |= follows && isr <= needed;
+
         let category = match (partition.isr.contains(&self.broker), isr) {
             // Waiting does not help: there is no other replica.
             (true, _) if replicas == 1 => &mut self.single_replica,

@@ -235,6 +235,11 @@ impl StopFinding {
 }
 
 impl BrokerStatus {
+    /// Whether Kafka may count on the broker although a part of it has stopped.
+    pub fn is_stuck(self) -> bool {
+        matches!(self, Self::Frozen | Self::Stale)
+    }
+
     /// `None` unless it is a fault.
     pub fn reason(self) -> Option<Reason> {
         match self {
@@ -255,6 +260,11 @@ impl BrokerStatus {
 }
 
 impl StopDecision {
+    /// Whether a check of the peers has no result yet. That takes seconds.
+    pub fn is_pending(&self) -> bool {
+        self.blockers.iter().any(|blocker| blocker.reason == Reason::PeerNotQueried)
+    }
+
     /// The same decision by the clock after this step.
     pub fn after_step(self, step: ClockStep) -> Self {
         let apply = |at: Option<SystemTime>| at.map(|at| step.apply(at));

@@ -10,8 +10,8 @@
 //!   there is a note and no wait, unless the settings have more controllers that are about to get a vote.
 //! * A broker waits until its partitions can do without it ([`crate::quorum::partitions`]), and one that leaves the
 //!   cluster until it has none. For five minutes it also waits for its replicas of partitions that are below their minimum.
-//! * A broker that has been stuck for a minute may itself keep the replicas of running brokers from catching up. It then
-//!   waits only if it has the last replica in sync.
+//! * A broker that has been stuck for a minute may itself keep running brokers from catching up with the partitions that it
+//!   leads. It then waits for those only if it has their last replica in sync.
 //! * A peer counts for neither unless it can be reached by its name ([`crate::quorum::peer_links`]).
 //! * During an election both wait. It takes seconds.
 //! * A quorum that lacks a majority of running voters, is wedged, or has had no leader for a minute gets no worse if
@@ -284,10 +284,11 @@ impl StopInputs<'_> {
             let draining =
                 (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
             let mut blockers = isr.blockers();
-            if self.is_stuck_among_running_brokers() {
+            if self.is_stuck_among_running_brokers() && !isr.is_needed_as_follower {
                 blockers.retain(|blocker| {
                     !matches!(blocker.reason.known(), Some(Reason::PartitionsAtMinIsr | Reason::PartitionsUnderMinIsr))
                 });
+                blockers.extend(isr.spare_blocker(self.links));
             } else if blockers.is_empty() {
                 let catch_up_blocker = || self.may_catch_up().then(|| isr.catch_up_blocker()).flatten();
                 blockers.extend(isr.spare_blocker(self.links).or_else(catch_up_blocker));
@@ -302,11 +303,9 @@ impl StopInputs<'_> {
 
     fn is_stuck_among_running_brokers(&self) -> bool {
         let Some(broker) = &self.evaluator.broker else { return false };
-        let is_stuck = matches!(broker.status, BrokerStatus::Frozen | BrokerStatus::Stale)
-            && self.age(broker.since) >= STUCK_AFTER;
+        let is_stuck = broker.status.is_stuck() && self.age(broker.since) >= STUCK_AFTER;
 
-        // A peer may stall only because of this broker.
-        let runs = |link: &PeerLink| link.failure.is_none() || link.has_reason(&[Reason::ReplicationStalled]);
+        let runs = |link: &PeerLink| link.failure.is_none();
         let config = &self.evaluator.config;
         let mut others = config.brokers.iter().filter(|id| **id != config.node_id);
         is_stuck && config.other_brokers() > 0 && others.all(|id| self.links.own.get(id).is_some_and(runs))

@@ -59,7 +59,9 @@ fn broker(status: BrokerStatus) -> BrokerEvaluation {
 
 /// The partition of broker 101, with these replicas in sync.
 fn in_sync(in_sync: &[i32]) -> BrokerPartitions {
-    broker_partitions(NOW - 2, partition(0, &[101, 102, 103], in_sync))
+    let mut partition = partition(0, &[101, 102, 103], in_sync);
+    partition.leader = partition.isr.first().copied();
+    broker_partitions(NOW - 2, partition)
 }
 
 /// The observations of a node up to a second ago.
@@ -222,10 +224,14 @@ fn broker_waits_for_its_replica_of_a_partition_below_the_minimum() {
 fn stuck_broker_waits_only_with_the_last_replica_in_sync() {
     let running = PeerLink::reached(node(103), None);
     let down = failed_link(103, Reason::KafkaNotRunning);
+    let stalled = failed_link(103, Reason::ReplicationStalled);
     for (seconds, replicas, third, want) in [
         (60, &[101, 102][..], Some(&running), &[][..]),
         (59, &[101, 102], Some(&running), &["PartitionsAtMinIsr"]),
         (60, &[101, 102], Some(&down), &["PartitionsAtMinIsr"]),
+        (60, &[101, 102], Some(&stalled), &["PartitionsAtMinIsr"]),
+        // Broker 103 does not catch up with a healthy leader either.
+        (60, &[102, 101], Some(&running), &["PartitionsAtMinIsr"]),
         (60, &[101, 102], None, &["PartitionsAtMinIsr"]),
         (60, &[101], Some(&running), &["OtherReplicasNotInSync"]),
     ] {

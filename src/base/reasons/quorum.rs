@@ -277,7 +277,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// To avoid that, raise their replication factor.
     PartitionsNotReplicated,
 
-    /// It is not known yet whether another node is about to stop.
+    /// It is not known yet whether another node is about to stop, or whether its replicas copy records.
     ///
     /// Wait a few seconds.
     PeerNotQueried,

@@ -15,7 +15,7 @@ use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, NextCommand};
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::operations::outage::partitions::{OutageQuery, PartitionOutage};
-use crate::quorum::BrokerStatus;
+use crate::quorum::{BrokerStatus, StopDecision};
 use crate::session::ClusterSession;
 
 /// The request and the response, on the route of a recovery.
@@ -47,6 +47,10 @@ pub(crate) async fn check_outage(
     orders_port: u16,
     report: &mut DoctorReport,
 ) {
+    if snapshots.iter().filter_map(|snapshot| snapshot.stop.as_ref()).any(StopDecision::is_pending) {
+        report.add_unchecked("the progress of replication: an agent has no result yet; run doctor again");
+    }
+
     let mut query = OutageQuery::default();
     for finding in report.all.iter().filter(|finding| UNREACHABLE.iter().any(|reason| finding.reason == *reason)) {
         query.unreachable.extend(pods.iter().filter(|(_, pod)| finding.pod() == Some(pod.as_str())).map(|(id, _)| id));

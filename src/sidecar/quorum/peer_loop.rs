@@ -32,6 +32,8 @@ struct PeerLoop {
     queried_at: Option<Instant>,
     /// The number of queries of a few peers.
     turn: usize,
+    /// When the last verdict was requested, if that had to do without a result of the check of progress.
+    undecided_at: Option<Instant>,
 }
 
 const STOP_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,6 +45,9 @@ const PEERS_PER_TURN: usize = 2;
 /// A query serves all requests within this time after its start. Any pod can request a verdict, so this also limits what
 /// requests cost the other nodes.
 const MAX_QUERY_AGE: Duration = Duration::from_millis(500);
+
+/// After an undecided verdict, progress is checked for this long, so that a caller that seldom asks again finds a result.
+const FOLLOW_UP_TIME: Duration = Duration::from_mins(5);
 
 /// A query takes one second at most.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -61,6 +66,7 @@ pub(crate) async fn run(
         addresses: PeerAddresses::default(),
         queried_at: None,
         turn: 0,
+        undecided_at: None,
     };
     loop {
         heartbeat.record(Instant::now());
@@ -75,10 +81,12 @@ pub(crate) async fn run(
 impl PeerLoop {
     async fn serve(&mut self, request: PeerCheckRequest) {
         let all_queried_at = self.stop_check.borrow().all_queried_at;
-        if all_queried_at.is_none_or(|at| at + MAX_QUERY_AGE < request.requested_at) {
-            self.start_progress_check().await;
+        let has_new_check = self.start_progress_check().await;
+        if has_new_check || all_queried_at.is_none_or(|at| at + MAX_QUERY_AGE < request.requested_at) {
             self.query(&peers(&self.context)).await;
         }
+        self.undecided_at = self.stop_check.borrow().is_progress_pending.then(Instant::now);
+
         // The caller may have stopped waiting.
         let _ = request.reply.send(());
     }
@@ -90,7 +98,8 @@ impl PeerLoop {
                 return;
             }
         }
-        if matches!(self.stop_check.borrow().shutdown, ShutdownPhase::Waiting { .. }) {
+        let is_waiting = matches!(self.stop_check.borrow().shutdown, ShutdownPhase::Waiting { .. });
+        if is_waiting || self.undecided_at.is_some_and(|at| at.elapsed() < FOLLOW_UP_TIME) {
             self.start_progress_check().await;
         }
 
@@ -101,9 +110,9 @@ impl PeerLoop {
         self.addresses.refresh(&self.context, &selected, &responded).await;
     }
 
-    async fn start_progress_check(&mut self) {
+    async fn start_progress_check(&mut self) -> bool {
         let sample = self.stop_check.borrow().progress_sample();
-        self.queries.start_progress_check(&self.context, sample).await;
+        self.queries.start_progress_check(&self.context, sample).await
     }
 
     /// Returns the peers whose agents have responded.
@@ -127,7 +136,7 @@ impl PeerLoop {
             stop_check.presences.record(node.node_id, reported.map(|stop| stop.phase), steady_now());
         }
         stop_check.record_peers(reports, &all);
-        stop_check.is_progress_checked = self.queries.progress.has_recent_report();
+        stop_check.is_progress_pending = self.queries.progress.is_pending();
         if all.iter().all(|peer| selected.iter().any(|node| node.node_id == peer.node_id)) {
             stop_check.all_queried_at = Some(began_at);
         }

@@ -59,14 +59,21 @@ type AgentResponse = Result<PeerStatus, AgentError>;
 /// For all peers, which are queried concurrently.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Kafka's default of `replica.fetch.wait.max.ms`.
+const DEFAULT_FETCH_WAIT: Duration = Duration::from_millis(500);
+
 impl PeerQueries {
-    /// The following queries include its result.
-    pub(crate) async fn start_progress_check(&mut self, context: &SidecarContext, sample: Arc<[SampledPartition]>) {
+    /// Returns whether a check was due. The following queries include its result.
+    pub(crate) async fn start_progress_check(
+        &mut self,
+        context: &SidecarContext,
+        sample: Arc<[SampledPartition]>,
+    ) -> bool {
         self.endpoints.refresh(context);
         let own = self.endpoints.own_broker.clone().map(|endpoint| (context.channels.node_id, endpoint));
         let brokers = self.endpoints.other_brokers.iter().cloned().chain(own);
         let extra_time = self.busy.values().map(|times| times.extra_time()).fold(context.extra_time(), Duration::max);
-        self.progress.start(sample, brokers, extra_time).await;
+        self.progress.start(sample, brokers, extra_time + fetch_wait(context)).await
     }
 
     /// `fetching` are the nodes that fetch from the leader of the quorum.
@@ -101,7 +108,9 @@ impl PeerQueries {
         }
         self.failures.record(&mut reports.links, queried_at);
         reports.compare_vitals(&context.state.own_vitals.get());
-        self.progress.exclude_stalled_brokers(&mut reports.links);
+
+        let is_stuck = context.publisher.latest().broker.as_ref().is_some_and(|broker| broker.status.is_stuck());
+        self.progress.exclude_stalled_brokers(&mut reports.links, is_stuck.then_some(context.channels.node_id));
         // If this broker takes no new clients either, they lose nothing by its restart.
         if context.publisher.latest().silent_listener().is_none() {
             reports.exclude_silent_brokers();
@@ -123,6 +132,13 @@ impl PeerQueries {
         }
         self.busy.retain(|node_id, times| times.is_busy() && fetching.contains(node_id));
     }
+}
+
+/// How long a healthy follower may wait for enough bytes. Brokers are assumed to share that setting.
+fn fetch_wait(context: &SidecarContext) -> Duration {
+    let line =
+        context.inputs.as_ref().and_then(|inputs| inputs.server_properties.line_in_use("replica.fetch.wait.max.ms"));
+    line.and_then(|line| line.value.parse().ok()).map_or(DEFAULT_FETCH_WAIT, Duration::from_millis)
 }
 
 /// One result for each peer. The outer error is why its agent was not queried.
@@ -260,6 +276,7 @@ pub(crate) fn unknown_peer(node: &ClusterNode, cause: &str) -> UnknownPeer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::agent::{SnapshotPublisher, testing};
     use crate::health::parse_peer_status;
     use crate::quorum::testing::{at, node};
 
@@ -267,6 +284,17 @@ mod tests {
         let mut reports = PeerReports::default();
         reports.add(node(2), ProcessRoles::Combined, at(0), Ok(parse_peer_status(status.as_bytes()).unwrap()));
         reports.links.remove(&node(2)).unwrap()
+    }
+
+    #[test]
+    fn follower_may_stand_still_for_its_fetch_wait() {
+        for (settings, want_ms) in [("", 500), ("properties: {all: {replica.fetch.wait.max.ms: 5000}}", 5000)] {
+            let publisher = SnapshotPublisher::new(crate::health::testing::full_snapshot()).0;
+            let mut context = testing::context(publisher, &testing::memory_stores([]));
+            let pool = "{statefulSet: kafka, roles: [broker, controller], replicas: 3}";
+            context.inputs = Some(testing::node_inputs("kafka-0", pool, settings).into());
+            assert_eq!(fetch_wait(&context), Duration::from_millis(want_ms));
+        }
     }
 
     #[test]

@@ -1,13 +1,11 @@
 //! Checks for a stop that the replicas of this broker's partitions still copy records. It writes nothing.
 //!
-//! A check of healthy brokers ends after one reading. One that takes longer than a verdict can wait continues beside the
-//! loop, and reports what it has found so far.
+//! A check of healthy brokers takes less time than a verdict can wait. A longer one continues beside the loop, and the stop is
+//! refused until it has a result.
 //!
 //! This file does I/O.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,12 +22,12 @@ use crate::quorum::{
 
 #[derive(Default)]
 pub(crate) struct ProgressCheck {
-    task: BackgroundTask<()>,
-    latest: Rc<RefCell<Option<ProgressReport>>>,
+    task: BackgroundTask<ProgressReport>,
+    latest: Option<ProgressReport>,
 }
 
 struct ProgressReport {
-    at: Instant,
+    valid_until: Instant,
     stalls: Vec<ReplicationStall>,
 }
 
@@ -40,25 +38,28 @@ struct SampledBroker {
     connection: Option<KafkaConnection>,
 }
 
-/// How long a check waits for a broker or a follower, and the least time between two checks. Any pod can request a verdict.
-const CHECK_TIME: Duration = Duration::from_secs(3);
+/// The least time between two checks, because any pod can request a verdict.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A follower fetches at least so often (`replica.fetch.wait.max.ms`).
-const MIN_STALL_TIME: Duration = Duration::from_millis(500);
+/// How long a broker may be silent or a replica stand still, without the extra time. After an error, a healthy follower pauses
+/// for a second (`replica.fetch.backoff.ms`).
+const STALL_TIME: Duration = Duration::from_secs(2);
 
 const READ_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ProgressCheck {
-    /// Starts a check unless one has just started. `extra_time` is for the busiest broker.
+    /// Starts a check, or returns false if none is due. `extra_time` is how long a healthy follower may need for a fetch.
     pub(crate) async fn start(
         &mut self,
         sample: Arc<[SampledPartition]>,
         endpoints: impl Iterator<Item = (NodeId, Endpoint)>,
         extra_time: Duration,
-    ) {
-        self.task.take_result().await;
-        if !self.task.is_due(CHECK_TIME) {
-            return;
+    ) -> bool {
+        if let Some(report) = self.task.take_result().await {
+            self.latest = Some(report);
+        }
+        if !self.task.is_due(CHECK_INTERVAL) {
+            return false;
         }
 
         let mut brokers = Vec::new();
@@ -69,55 +70,64 @@ impl ProgressCheck {
                 brokers.push(SampledBroker { node_id, endpoint, partitions, connection: None });
             }
         }
-        self.task.start(spawn_local(check(sample, brokers, extra_time, Rc::clone(&self.latest))));
+        self.task.start(spawn_local(check(sample, brokers, STALL_TIME + extra_time)));
+        true
     }
 
     pub(crate) async fn wait(&mut self, deadline: Instant) {
-        self.task.result_within(deadline.saturating_duration_since(Instant::now())).await;
+        if let Some(report) = self.task.result_within(deadline.saturating_duration_since(Instant::now())).await {
+            self.latest = Some(report);
+        }
     }
 
-    pub(crate) fn has_recent_report(&self) -> bool {
-        self.latest.borrow().as_ref().is_some_and(|report| report.at.elapsed() <= MAX_OBSERVATION_AGE)
+    /// Whether a check is running, and no earlier result is recent enough to stand in for it.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.task.is_running() && self.valid_report().is_none()
     }
 
-    /// Gives a failure to each peer that holds back commits, unless another failure at either end explains that.
-    pub(crate) fn exclude_stalled_brokers(&self, links: &mut BTreeMap<NodeId, PeerLink>) {
-        let latest = self.latest.borrow();
-        let Some(report) = latest.as_ref().filter(|_| self.has_recent_report()) else { return };
-        for ReplicationStall { suspect, counterpart, message } in &report.stalls {
-            let is_explained =
-                [suspect, counterpart].iter().filter_map(|id| links.get(id)).any(|link| link.failure.is_some());
-            if !is_explained && let Some(link) = links.get_mut(suspect) {
-                link.failure = Some(StopFinding::new(Reason::ReplicationStalled, message));
+    /// Gives a failure to each peer that holds back commits, unless a failure of the other end explains that. `failed_self` is
+    /// this broker, if it is stuck.
+    pub(crate) fn exclude_stalled_brokers(&self, links: &mut BTreeMap<NodeId, PeerLink>, failed_self: Option<NodeId>) {
+        let Some(report) = self.valid_report() else { return };
+        let failed_peers = links.values().filter(|link| link.failure.is_some()).map(|link| link.node_id);
+        let failed = Vec::from_iter(failed_peers.chain(failed_self));
+
+        for stall in report.stalls.iter().filter(|stall| !failed.contains(&stall.counterpart)) {
+            if let Some(link) = links.get_mut(&stall.suspect).filter(|link| link.failure.is_none()) {
+                link.failure = Some(StopFinding::new(Reason::ReplicationStalled, &stall.message));
                 link.is_broker_only = true;
             }
         }
     }
+
+    fn valid_report(&self) -> Option<&ProgressReport> {
+        self.latest.as_ref().filter(|report| Instant::now() <= report.valid_until)
+    }
 }
 
-async fn check(
-    sample: Arc<[SampledPartition]>,
-    mut brokers: Vec<SampledBroker>,
-    extra_time: Duration,
-    latest: Rc<RefCell<Option<ProgressReport>>>,
-) {
-    let limit = CHECK_TIME + extra_time;
-    let first = read_ends(&mut brokers, limit).await;
-    let first_read_at = Instant::now();
+async fn check(sample: Arc<[SampledPartition]>, mut brokers: Vec<SampledBroker>, patience: Duration) -> ProgressReport {
+    let began = Instant::now();
+    let first = read_ends(&mut brokers, patience).await;
 
+    // A follower with a backlog fetches its partitions in turn, so the wait begins again whenever one of them has moved.
     let mut stalls = find_stalls(&sample, &first, &first);
-    while !stalls.is_empty() && first_read_at.elapsed() < limit {
+    let mut moved_at = Instant::now();
+    while !stalls.is_empty() && moved_at.elapsed() < patience {
         sleep(READ_INTERVAL).await;
-        stalls = find_stalls(&sample, &first, &read_ends(&mut brokers, limit).await);
-        if first_read_at.elapsed() >= MIN_STALL_TIME + extra_time {
-            latest.replace(Some(ProgressReport { at: Instant::now(), stalls: stalls.clone() }));
+        let remaining = find_stalls(&sample, &first, &read_ends(&mut brokers, patience).await);
+        if remaining.len() < stalls.len() && began.elapsed() < MAX_OBSERVATION_AGE {
+            moved_at = Instant::now();
         }
+        stalls = remaining;
     }
-    latest.replace(Some(ProgressReport { at: Instant::now(), stalls }));
 
     for connection in brokers.into_iter().filter_map(|broker| broker.connection) {
         connection.close().await;
     }
+
+    // The result must last until the next check has one, or busy brokers could never stop.
+    let validity = (CHECK_INTERVAL + 2 * began.elapsed()).min(MAX_OBSERVATION_AGE);
+    ProgressReport { valid_until: Instant::now() + validity, stalls }
 }
 
 /// Removes the brokers that fail. The checks of their listeners decide about them.
@@ -142,5 +152,42 @@ impl SampledBroker {
         connection.deadline = deadline;
         let ends = connection.log_end_offsets(&self.partitions).await?;
         Ok((Self { connection: Some(connection), ..self }, ends))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::time::advance;
+
+    use super::*;
+    use crate::quorum::testing::node;
+
+    #[tokio::test(start_paused = true)]
+    async fn stop_waits_for_a_check_unless_a_result_is_recent() {
+        let mut progress = ProgressCheck::default();
+        assert!(!progress.is_pending());
+
+        progress.task.start(tokio::spawn(pending()));
+        assert!(progress.is_pending());
+
+        progress.latest = Some(check(Arc::default(), Vec::new(), STALL_TIME).await);
+        assert!(!progress.is_pending());
+
+        advance(Duration::from_secs(4)).await;
+        assert!(progress.is_pending());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn follower_of_a_stuck_broker_is_not_blamed() {
+        let stalls = vec![ReplicationStall { suspect: node(1), counterpart: node(0), message: String::new() }];
+        let latest = Some(ProgressReport { valid_until: Instant::now(), stalls });
+        let progress = ProgressCheck { latest, ..ProgressCheck::default() };
+        for (failed_self, want) in [(None, true), (Some(node(0)), false), (Some(node(2)), true)] {
+            let mut links = [(node(1), PeerLink::reached(node(1), None))].into();
+            progress.exclude_stalled_brokers(&mut links, failed_self);
+            assert_eq!(links[&node(1)].has_reason(&[Reason::ReplicationStalled]), want);
+        }
     }
 }

@@ -303,8 +303,7 @@ impl QuorumLoop {
         let peers = if context.is_attached() {
             QueriedPeers::NotListed
         } else {
-            let check = self.stop_check.borrow();
-            let all_queried_at = check.all_queried_at.filter(|_| check.is_progress_checked);
+            let all_queried_at = self.stop_check.borrow().all_queried_at;
             QueriedPeers::Listed { all_queried_at, is_alone: self.controllers.nodes.len() <= 1 }
         };
 

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::base::steady_now;
+use crate::base::{Reason, steady_now};
 use crate::cluster::ClusterNode;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::quorum::{
     JointStop, NodeConfig, PeerLinks, PeerPresences, PeerShutdown, PeerShutdownPhase, QuorumEvaluation,
-    QuorumEvaluator, SampledPartition, ShutdownPhase, StopDecision, StopInputs, UnknownPeer,
+    QuorumEvaluator, SampledPartition, ShutdownPhase, StopDecision, StopFinding, StopInputs, UnknownPeer,
 };
 use crate::sidecar::quorum::peer_queries::{PeerReports, unknown_peer};
 
@@ -29,8 +29,8 @@ pub(crate) struct StopCheck {
     quorums: Option<Vec<(NodeId, QuorumEvaluation)>>,
     /// When the last query of all peers began.
     pub all_queried_at: Option<SystemTime>,
-    /// Whether the last query included a recent check of progress.
-    pub is_progress_checked: bool,
+    /// Whether a check of progress had no result at the end of the last query.
+    pub is_progress_pending: bool,
 }
 
 impl StopCheck {
@@ -44,7 +44,7 @@ impl StopCheck {
             unknown: peers.iter().map(|node| unknown_peer(node, "its agent has not been queried yet")).collect(),
             quorums: None,
             all_queried_at: None,
-            is_progress_checked: false,
+            is_progress_pending: false,
         }
     }
 
@@ -88,10 +88,12 @@ impl StopCheck {
         self.evaluator.history.last_report.iter().flat_map(|report| report.fetched.keys().copied()).collect()
     }
 
-    /// Empty if the current leaders of the partitions are unknown.
+    /// Empty if this broker does not serve, or the current leaders of its partitions are unknown.
     pub(crate) fn progress_sample(&self) -> Arc<[SampledPartition]> {
-        let partitions = self.evaluator.partitions.as_ref().filter(|_| self.evaluator.partitions_failure.is_none());
-        partitions.map(|partitions| Arc::clone(&partitions.progress_sample)).unwrap_or_default()
+        if !self.evaluator.may_serve() || self.evaluator.partitions_failure.is_some() {
+            return Arc::default();
+        }
+        self.evaluator.partitions.as_ref().map(|own| Arc::clone(&own.progress_sample)).unwrap_or_default()
     }
 
     /// Whether all peers have to be queried every second.
@@ -109,7 +111,13 @@ impl StopCheck {
             announced_at: self.shutdown.announced_at(),
             now: steady_now(),
         };
-        StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() }
+        let mut decision = StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() };
+
+        if self.is_progress_pending {
+            let message = "it is not known yet whether the other replicas copy records; ask again in a few seconds";
+            decision.blockers.push(StopFinding::new(Reason::PeerNotQueried, message));
+        }
+        decision
     }
 
     /// This node's turn, if it waits to stop and all its peers stop too.
