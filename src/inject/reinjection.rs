@@ -10,9 +10,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::base::Reason;
-use crate::base::compare_with_own_release;
 use crate::base::reporting::quoted;
+use crate::base::{Reason, compare_with_own_release};
 use crate::inject::plan::{InjectionPlan, PlanResult, VERSION};
 use crate::inject::{agent_containers, mesh, pod_user, removal, user_additions};
 use crate::kubernetes::{

@@ -89,10 +89,11 @@ pub(crate) fn succession(
 ) -> CaSuccession {
     let signs_at =
         issuer.replacement_state.and_then(|state| Some(schedule.next_signs_at(&state, state.next?.trusted_since?)));
+    let will_sign = signs_at.is_some() && state::try_stored_next(owner, secret, issuer, now).is_ok();
     CaSuccession {
         signing: PublishedCa::of(issuer.ca.certificate()),
         next: state::next_certificate(secret).as_ref().map(PublishedCa::of),
-        next_signs_at: signs_at.filter(|_| state::try_stored_next(owner, secret, issuer, now).is_ok()),
+        next_signs_at: if will_sign { signs_at } else { None },
     }
 }
 

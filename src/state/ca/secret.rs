@@ -399,7 +399,10 @@ impl IssuingCa {
         life: Duration,
         now: SystemTime,
     ) -> Vec<(&'static str, SystemTime)> {
-        let Some(state) = self.replacement_state.filter(|_| !life.is_zero()) else { return Vec::new() };
+        if life.is_zero() {
+            return Vec::new();
+        }
+        let Some(state) = self.replacement_state else { return Vec::new() };
         let end = now.checked_add(life).unwrap_or(now).min(state.signing.not_after);
         let mut recorded = vec![(LEAVES_UNTIL, state.leaves_until)];
 
