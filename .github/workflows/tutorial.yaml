@@ -2,6 +2,9 @@
 name: tutorial
 
 on:
+  push:
+    branches: [main]
+  workflow_dispatch:
   workflow_call:
 
 permissions:
@@ -9,7 +12,11 @@ permissions:
 
 jobs:
   tutorial:
-    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7.0.1
@@ -20,8 +27,8 @@ jobs:
       - name: Run the commands of the page
         run: |
           awk '/^```/ { inside = /sh$/; next } inside' docs/getting-started.md > "$RUNNER_TEMP/tutorial.sh"
-          # The page repeats this command until all nodes are healthy.
-          sed -i 's/^kubectl kraftlet status.*/timeout 5m sh -c "until &; do :; done"/' "$RUNNER_TEMP/tutorial.sh"
+          # The page repeats these commands until all nodes are healthy.
+          sed -i -E 's/^kubectl kraftlet (status|doctor).*/timeout 5m sh -c "until &; do sleep 1; done"/' "$RUNNER_TEMP/tutorial.sh"
           bash -ex "$RUNNER_TEMP/tutorial.sh" | tee "$RUNNER_TEMP/output"
           grep 'first order' "$RUNNER_TEMP/output"
           grep 'events-2: LeafRenewed' "$RUNNER_TEMP/output"
@@ -29,5 +36,6 @@ jobs:
         shell: bash
       - if: failure()
         run: |
+          kubectl get pods,events --all-namespaces
           kubectl describe pods -n kafka
           kubectl logs -n kafka -l app=events --all-containers --prefix --tail=100
