@@ -1,6 +1,18 @@
 //! kraftlet runs beside Apache Kafka (KRaft) in a Kubernetes pod, and manages configuration, storage and
 //! certificates.
 //!
+//! # Where to start
+//!
+//! Four short walks follow the main job through the code, and name each function on the way. Begin with the one that is
+//! nearest to your change:
+//!
+//! - [From a pod to its injection](#from-a-pod-to-its-injection)
+//! - [From a pod's name to a formatted disk](#from-a-pods-name-to-a-formatted-disk)
+//! - [From a due certificate to a verified reload](#from-a-due-certificate-to-a-verified-reload)
+//! - [From the quorum to a probe's response](#from-the-quorum-to-a-probes-response)
+//!
+//! Then read the [invariants](#invariants), which every change must keep.
+//!
 //! # Programs
 //!
 //! One binary has all programs. It needs neither a JVM nor a shell.
@@ -32,8 +44,6 @@
 //! private, and the `pub use` block in its `mod.rs` is all that other modules and the tests can use.
 //! `tests/tidy.rs` checks both. This is not a library for other programs: `cargo doc --document-private-items`
 //! shows all of it.
-//!
-//! To understand the agent, read the foundations, the node, `init` and `sidecar`, and skip the other modules.
 //!
 //! | foundations | content |
 //! |---|---|
