@@ -21,6 +21,7 @@ pub struct LeafSpec {
     with_internal_names: Option<Box<LeafSpec>>,
     /// The trust anchors in addition to those of the source.
     pub further_anchors: Vec<Certificate>,
+    uses_truststore: bool,
 }
 
 impl LeafSpec {
@@ -33,6 +34,7 @@ impl LeafSpec {
         let hosts = cluster::certificate_names(cluster, node, certificate)
             .map_err(|error| ReportedError::new(error.reason(), error))?;
         let mut usual = Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)?;
+        usual.uses_truststore = cluster.uses_truststore(&certificate.name);
         for host in cluster::service_names(cluster, node, certificate) {
             if !usual.hosts.contains(&host) && !usual.optional_hosts.contains(&host) {
                 usual.optional_hosts.push(host);
@@ -42,6 +44,7 @@ impl LeafSpec {
         let mut spec = Self::new(&usual.common_name, external, usual.key_algorithm, usual.lifetime)?;
         let mut names = spec.hosts.iter().map(Host::to_string);
         spec.common_name = names.find(|name| name.len() <= MAX_COMMON_NAME).unwrap_or_default();
+        spec.uses_truststore = usual.uses_truststore;
         spec.with_internal_names = Some(Box::new(usual));
         Ok(spec)
     }
@@ -81,6 +84,7 @@ impl LeafSpec {
             lifetime,
             with_internal_names: None,
             further_anchors: Vec::new(),
+            uses_truststore: true,
         })
     }
 
@@ -133,6 +137,18 @@ impl LeafSpec {
 
     pub fn lifetime(&self) -> Duration {
         self.lifetime
+    }
+
+    /// The trust anchors for a source that provides no CA, such as ACME; `None` if the settings must name one.
+    ///
+    /// Kafka does not start with an empty truststore. One that verifies nobody gets the issuer of the leaf.
+    pub(crate) fn anchors_without_ca(&self, chain: &[Certificate]) -> Option<Vec<Certificate>> {
+        if !self.further_anchors.is_empty() {
+            return Some(Vec::new());
+        }
+        let leaf = chain.iter().find(|certificate| !certificate.is_ca())?;
+        let issuer = chain.iter().find(|certificate| certificate.is_ca() && leaf.names_as_issuer(certificate))?;
+        (!self.uses_truststore).then(|| vec![issuer.clone()])
     }
 
     pub fn all_anchors(&self, mut of_source: Vec<Certificate>) -> Vec<Certificate> {

@@ -13,6 +13,7 @@ use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
 use crate::cluster::identity::{ClusterIdentity, IDENTITY_KEY};
 use crate::cluster::listener::Listener;
+use crate::cluster::listener_settings::ClientAuth;
 use crate::cluster::pool::Pool;
 use crate::cluster::settings::{
     AgentSettings, Authorizer, MembershipSettings, PropertiesByRole, ReloadSetting, ScramUserSettings,
@@ -240,6 +241,12 @@ impl Cluster {
     /// has one. Every node has this certificate, because brokers are clients of the controllers.
     pub fn agent_certificate(&self) -> Option<&CertificateConfig> {
         self.controller_listeners().find_map(|listener| self.certificate(listener))
+    }
+
+    /// Whether a listener verifies nodes or clients with the truststore of this certificate.
+    pub fn uses_truststore(&self, certificate: &str) -> bool {
+        let mut listeners = self.listeners.iter().filter(|one| one.certificate.as_deref() == Some(certificate));
+        listeners.any(|listener| listener.is_between_nodes() || listener.client_auth != ClientAuth::None)
     }
 
     /// The listeners that `node` has, depending on its roles.

@@ -91,6 +91,37 @@ fn expired_cross_certificate_is_refused_only_if_needed() {
 }
 
 #[test]
+fn only_a_listener_that_verifies_nobody_needs_no_ca() {
+    let [root, issuing] = ["root", "issuing"].map(|name| TestCa::root(name, |_| {}));
+    for (keys, starts) in [
+        ("for: [clients], clientAuth: none", true),
+        ("for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]", true),
+        ("for: [clients], clientAuth: requested", false),
+        ("for: [clients]", false),
+        ("for: [controllers], clientAuth: none", false),
+    ] {
+        let node = MountedNode(LocalCluster::new(&["--replicas", "1"]));
+        let folder = node.0.path("mounted");
+        fs::create_dir(&folder).unwrap();
+        node.mount_leaf(&issuing, &root.sign(&issuing.params, &issuing.key), |_| {});
+        let public = format!("public: {{source: {{mounted: {{folder: {}}}}}}}", folder.display());
+        node.0.edit("certificates:\n", &format!("certificates:\n  {public}\n"));
+        node.add_settings(&format!(
+            "listeners: [{{name: A, port: 9093, for: [controllers]}}, {{name: B, port: 9091, for: [brokers]}}, \
+             {{name: C, port: 9092, certificate: public, {keys}}}]"
+        ));
+
+        let output = node.0.init(&[POD_VARIABLE]);
+        let errors = text(&output.stderr);
+        assert_eq!(
+            (output.status.success(), errors.contains("ca.crt is missing")),
+            (starts, !starts),
+            "{keys}: {errors}"
+        );
+    }
+}
+
+#[test]
 fn anchors_that_kafka_cannot_use_are_refused() {
     let node = MountedNode::new();
     let no_ca = TestCa::root("root", |params| params.is_ca = IsCa::ExplicitNoCa);

@@ -242,8 +242,12 @@ impl CertManagerClient {
     ) -> Result<CertificateBundle, SourceError> {
         let PendingRequest { name, key, .. } = request;
         let mut chain = certificates(&name, "certificate", &status.certificate)?;
-        // An issuer of public certificates provides no CA here. Then the settings list the trust anchors.
-        let anchors = if status.ca.is_empty() { Vec::new() } else { certificates(&name, "ca", &status.ca)? };
+        // An issuer of public certificates provides no CA here.
+        let anchors = if status.ca.is_empty() {
+            spec.anchors_without_ca(&chain).unwrap_or_default()
+        } else {
+            certificates(&name, "ca", &status.ca)?
+        };
         let leaf = chain.remove(0);
         if !key.matches(&leaf) {
             let message = format!("the certificate of CertificateRequest {name} does not match the key of the request");

@@ -48,10 +48,10 @@ impl MountedFolder {
         let mut errors = Vec::new();
         let chain = parse(&chain, read(&chain), pki::parse_pem).map_err(|error| errors.push(error)).ok();
         let key = parse(&key, read(&key), PrivateKey::from_pem).map_err(|error| errors.push(error)).ok();
-        let anchors = match read(&ca) {
-            Err(SmallFileError::Missing | SmallFileError::Empty) if !spec.further_anchors.is_empty() => Ok(Vec::new()),
+        let anchors = match (read(&ca), spec.anchors_without_ca(chain.as_deref().unwrap_or_default())) {
+            (Err(SmallFileError::Missing | SmallFileError::Empty), Some(anchors)) => Ok(anchors),
             // If other files are missing too, the Secret does not exist yet, and a missing CA has no meaning.
-            Err(error @ (SmallFileError::Missing | SmallFileError::Empty)) if errors.is_empty() => {
+            (Err(error @ (SmallFileError::Missing | SmallFileError::Empty)), None) if errors.is_empty() => {
                 let message = format!(
                     "{} {error}; want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a \
                      file that the setting certificates.<name>.trust lists (mount a ConfigMap, a Bundle of trust-manager \
@@ -60,7 +60,7 @@ impl MountedFolder {
                 );
                 Err(SourceError::retryable(error.reason(), message))
             }
-            content => parse(&ca, content, pki::parse_public_pem),
+            (content, _) => parse(&ca, content, pki::parse_public_pem),
         };
         let anchors = spec.all_anchors(anchors.map_err(|error| errors.push(error)).unwrap_or_default());
         // Key and chain may be in one file, whose error is reported once.

@@ -162,6 +162,10 @@ impl RenewalExecutor {
     ) -> Result<(Vec<CaRotationPeer>, Option<String>), RenewalError> {
         let (context, name) = (&self.context, self.name());
         let Some(inputs) = &context.inputs else { return Ok((Vec::new(), None)) };
+        // A public CA picks one of several issuers for each leaf, and no peer needs to trust it.
+        if !inputs.cluster.uses_truststore(name) {
+            return Ok((Vec::new(), None));
+        }
         let fetched = self.fetched.borrow().clone();
         let presented = fetched.as_ref().unwrap_or(known).with_anchors(known.anchors().iter().cloned());
         let client = peer_tls_client(&presented)?;
