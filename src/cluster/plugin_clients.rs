@@ -24,6 +24,8 @@ pub struct UnreloadedClient<'a> {
 
 pub(crate) const ENGINE_KEY: &str = "ssl.engine.factory.class";
 
+const LISTENER_KEY: &str = "remote.log.metadata.manager.listener.name";
+
 const TOPIC_BASED_MANAGER: &str =
     "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";
 
@@ -41,7 +43,9 @@ pub(super) fn tiered_storage_lines(
     }
     let of_manager = value(user_lines, "remote.log.metadata.manager.impl.prefix").unwrap_or("rlmm.config.");
     let of_clients = format!("{of_manager}remote.log.metadata.");
-    let mut lines = default_stores(cluster, context, user_lines, &of_clients).unwrap_or_default();
+    let mut lines = Vec::from_iter(default_listener(cluster, user_lines, &of_clients));
+    let with_listener = [lines.as_slice(), user_lines].concat();
+    lines.extend(default_stores(cluster, context, &with_listener, &of_clients).unwrap_or_default());
     if cluster.reload == ReloadSetting::Engine {
         let all = [lines.as_slice(), user_lines].concat();
         for client in unreloaded_clients(&all, context.run_folder) {
@@ -71,6 +75,16 @@ pub fn unreloaded_clients<'a>(lines: &'a [PropertyLine], run_folder: &Path) -> V
     clients
 }
 
+/// The listener for brokers, if the clients would have no address (`RemoteLogManager.configureRLMM`).
+fn default_listener(cluster: &Cluster, user_lines: &[PropertyLine], of_clients: &str) -> Option<PropertyLine> {
+    let mut keys = user_lines.iter().map(|line| line.key.as_str());
+    if keys.any(|key| key == LISTENER_KEY || (key.starts_with(of_clients) && key.ends_with(".bootstrap.servers"))) {
+        return None;
+    }
+    let listener = cluster.listeners.iter().find(|listener| listener.is_for_brokers())?;
+    Some(PropertyLine::new(LISTENER_KEY, &listener.name, PropertyOrigin::Default))
+}
+
 /// The stores of the listener that the clients connect to, if they cannot connect without them and users have
 /// configured no connection of their own.
 fn default_stores(
@@ -79,7 +93,7 @@ fn default_stores(
     user_lines: &[PropertyLine],
     of_clients: &str,
 ) -> Option<Vec<PropertyLine>> {
-    let name = value(user_lines, "remote.log.metadata.manager.listener.name")?;
+    let name = value(user_lines, LISTENER_KEY)?;
     let listener = cluster.listeners_of(context.node).find(|listener| listener.name.eq_ignore_ascii_case(name))?;
     let mut keys = user_lines.iter().filter_map(|line| line.key.strip_prefix(of_clients));
     let has_own_connection = keys

@@ -73,7 +73,7 @@ pub fn is_secret(key: &str) -> bool {
         return false;
     }
     ["password", "secret", "passphrase", "credential"].iter().any(|word| key.contains(word))
-        || ["sasl.jaas.config", "master.key", "private.key", "token"].iter().any(|end| key.ends_with(end))
+        || ["sasl.jaas.config", "master.key", "private.key", "account.key", "connection.string", "token"].iter().any(|end| key.ends_with(end))
         // Kafka ignores a misspelt key, but its value is a real password.
         || key.split('.').any(|word| word.len() <= 10 && strsim::osa_distance(word, "password") <= 2)
 }
@@ -135,6 +135,8 @@ mod tests {
             "delegation.token.secret.key",
             "delegation.token.master.key",
             "some.plugin.PASSWORD",
+            "rsm.config.storage.azure.account.key",
+            "rsm.config.storage.azure.connection.string",
         ] {
             assert!(is_secret(key), "{key}");
         }

@@ -147,6 +147,21 @@ fn super_users_are_only_excluded_where_that_works() {
 }
 
 #[test]
+fn tiered_storage_uses_the_listener_for_brokers_by_default() {
+    let key = "remote.log.metadata.manager.listener.name";
+    let prefix = "rlmm.config.remote.log.metadata.common.client.";
+    let lines = |more: &str, part: &str| {
+        let cluster =
+            with_settings(&format!("properties: {{all: {{remote.log.storage.system.enable: true, {more}}}}}"));
+        lines_with(&cluster, "demo-broker-0", part)
+    };
+    assert_eq!(lines("", key), [format!("{key}=INTERNAL")]);
+    assert_eq!(lines("", &format!("{prefix}ssl.keystore.location")).len(), 1);
+    assert_eq!(lines(&format!("{key}: CLIENT"), key), [format!("{key}=CLIENT")]);
+    assert!(lines(&format!("{prefix}bootstrap.servers: 'other:9092'"), key).is_empty());
+}
+
+#[test]
 fn clients_of_tiered_storage_get_stores_and_engine() {
     let prefix = "rlmm.config.remote.log.metadata.common.client.";
     let check = |more: &str, want: &[&str]| {
