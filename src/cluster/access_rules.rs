@@ -18,10 +18,10 @@ use crate::cluster::settings::Authorizer;
 
 pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 
-const ANONYMOUS: &str = "User:ANONYMOUS";
+pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 pub(crate) fn access_warnings(cluster: &Cluster, user_lines: &[PropertyLine]) -> Vec<Finding> {
-    let ineffective = ineffective_right(cluster, user_lines);
+    let ineffective = ineffective_right(cluster, user_lines).or_else(|| foreign_principal(cluster, user_lines));
     let mut warnings = Vec::from_iter(ineffective.map(|cause| property_warning(Reason::RightsNotInForce, &cause)));
 
     if is_open_without_acls(cluster, user_lines) && !cluster.rights.entries.is_empty() {
@@ -93,15 +93,31 @@ pub(crate) fn describe_anonymous(listener: &Listener) -> String {
     )
 }
 
+pub(crate) fn has_own_authorizer(user_lines: &[PropertyLine]) -> bool {
+    user_lines.iter().any(|line| line.key == AUTHORIZER_KEY && line.value != STANDARD_AUTHORIZER)
+}
+
+/// The warning about an entry whose ACLs are not for the certificate that its pods get.
+fn foreign_principal(cluster: &Cluster, user_lines: &[PropertyLine]) -> Option<String> {
+    let policy = cluster.clients.as_ref()?;
+    if maps_subjects(&policy.listener, user_lines) || has_own_authorizer(user_lines) {
+        return None;
+    }
+    let (subject, principal) = policy.foreign_principal()?;
+    Some(format!(
+        "an entry of clients.allow gives its pods a certificate for {subject}, and its ACLs to {principal}; want \
+         commonName in place of principal, or a second entry with only the principal"
+    ))
+}
+
 fn maps_subjects(listener: &Listener, user_lines: &[PropertyLine]) -> bool {
     principal_mapping::has_rules(user_lines, listener) || principal_mapping::has_own_builder(user_lines, listener)
 }
 
 /// Whether each client is anonymous, or has the subject of its certificate as its name.
 fn has_only_subjects(cluster: &Cluster, user_lines: &[PropertyLine]) -> bool {
-    let has_plug_in = user_lines.iter().any(|line| line.key == AUTHORIZER_KEY && line.value != STANDARD_AUTHORIZER);
     let mut of_brokers = cluster.listeners.iter().filter(|listener| !listener.is_for_controllers());
-    !has_plug_in
+    !has_own_authorizer(user_lines)
         && of_brokers.all(|listener| !listener.security_protocol.has_sasl() && !maps_subjects(listener, user_lines))
 }
 

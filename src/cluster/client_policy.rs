@@ -28,6 +28,7 @@ pub struct ClientPolicy {
 struct AllowedAccount {
     common_name: Option<String>,
     lifetime: Option<Duration>,
+    principal: Option<String>,
 }
 
 impl ClientPolicy {
@@ -102,6 +103,16 @@ impl ClientPolicy {
         })
     }
 
+    /// The principal of the certificates of an entry, and its `principal`, for the first entry in which they differ.
+    pub(crate) fn foreign_principal(&self) -> Option<(String, &str)> {
+        self.allowed.iter().find_map(|((namespace, account), entry)| {
+            let principal = entry.principal.as_deref().filter(|principal| *principal != "User:*")?;
+            let name = entry.common_name.clone().unwrap_or_else(|| default_name(namespace, account));
+            let subject = format!("User:CN={name}");
+            (subject != principal).then_some((subject, principal))
+        })
+    }
+
     /// The namespaces that have an entry.
     pub fn namespaces(&self) -> BTreeSet<&str> {
         self.allowed.keys().map(|(namespace, _)| namespace.as_str()).collect()
@@ -144,7 +155,8 @@ fn add_entry(
         check_name(&name, reserved_names)?;
     }
     let lifetime = entry.lifetime.as_deref().map(parse_lifetime).transpose()?;
-    let values = AllowedAccount { common_name: entry.common_name.clone(), lifetime };
+    let values =
+        AllowedAccount { common_name: entry.common_name.clone(), lifetime, principal: entry.principal.clone() };
     match allowed.insert((namespace.clone(), account.clone()), values) {
         Some(_) => Err(format!("{namespace}/{account} is listed twice")),
         None => Ok(()),

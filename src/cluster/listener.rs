@@ -67,7 +67,7 @@ impl Listener {
             // SCRAM credentials are records of the metadata log. Controllers cannot read it before they have connected.
             findings.add("saslMechanisms", format!("listener {name} is for controllers, which cannot use SCRAM"));
         }
-        if !protocol.has_tls() && listener.client_auth.is_some() {
+        if !protocol.has_tls() && listener.client_auth.is_some_and(|auth| auth != ClientAuth::None) {
             findings.add("clientAuth", format!("listener {name} is {protocol}, which has no certificates"));
         }
         // ChannelBuilders.create disables client certificates on SASL_SSL unless they are configured.

@@ -34,6 +34,7 @@ mod property_check;
 mod value_rules;
 mod security_rules;
 mod access_rules;
+mod denied_clients;
 mod topology_rules;
 mod property_readers;
 mod node_properties;

@@ -184,6 +184,18 @@ impl Pool {
     }
 }
 
+/// Gives a pool without `nodeIds.last` only the ids below the next pool, if its pods fit there.
+pub(crate) fn end_before_next_pool(pool: &PoolSettings, all: &[PoolSettings]) -> PoolSettings {
+    let first = pool.node_ids.first;
+    let needed = pool.ordinals_start.saturating_add(pool.max_replicas.unwrap_or(pool.replicas)).max(1);
+    let distances = all.iter().filter_map(|other| other.node_ids.first.checked_sub(first));
+    let count = distances.filter(|distance| (needed..DEFAULT_NODE_ID_COUNT).contains(distance)).min();
+
+    let mut pool = pool.clone();
+    pool.node_ids.last = pool.node_ids.last.or(count.map(|count| first + count - 1));
+    pool
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

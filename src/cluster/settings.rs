@@ -296,7 +296,7 @@ pub enum NodeRole {
 pub struct NodeIdRange {
     /// The node id of the pod with ordinal 0.
     pub first: u32,
-    /// The last node id; by default a pool has 1000 ids.
+    /// The last node id; by default a pool has 1000 ids, or those below the next pool.
     pub last: Option<u32>,
 }
 

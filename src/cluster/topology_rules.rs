@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::{Finding, Reason};
+use crate::cluster::denied_clients::denied_clients;
 use crate::cluster::derived_properties::host_port;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
@@ -80,7 +81,7 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
 
 /// Choices that are valid, and most likely not intended.
 pub fn design_warnings(cluster: &Cluster) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = denied_clients(cluster);
     if cluster.controller_ids().count() == 2 {
         let message =
             "with two controllers, the cluster stops if either fails, and during each restart; want one or three";

@@ -12,7 +12,7 @@ use crate::cluster::client_settings::ClientFinding;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, QuorumVoters, Templates};
-use crate::cluster::pool::{MAX_REPLICAS, Pool};
+use crate::cluster::pool::{MAX_REPLICAS, Pool, end_before_next_pool};
 use crate::cluster::property_keys;
 use crate::cluster::settings::{Authorizer, ClusterSettings, MembershipMode, QuorumKind};
 use crate::cluster::template::Template;
@@ -143,7 +143,8 @@ impl SettingsValidator<'_> {
         let mut replicas = 0;
         for (index, settings) in self.settings.pools.iter().enumerate() {
             let index = index.to_string();
-            let Some(pool) = self.entry("pools", &index, Pool::new(settings, service)) else { continue };
+            let settings = end_before_next_pool(settings, &self.settings.pools);
+            let Some(pool) = self.entry("pools", &index, Pool::new(&settings, service)) else { continue };
             let is_manual = self.settings.membership.brokers == MembershipMode::Manual;
             let mut add = |key, message: String| self.add_finding(&["pools", &index, key], message);
             if pool.has_optional_brokers() && is_manual {
@@ -164,7 +165,12 @@ impl SettingsValidator<'_> {
                     add("statefulSet", format!("two pools are called {a}"));
                 } else if other.overlaps(&pool) {
                     let both = format!("{a} ({}) and {b} ({})", other.node_id_range(), pool.node_id_range());
-                    add("nodeIds", format!("node ids of pools {both} overlap; want `nodeIds` apart"));
+                    add(
+                        "nodeIds",
+                        format!(
+                            "node ids of pools {both} overlap; want `nodeIds` apart, with another `first` or `last`"
+                        ),
+                    );
                 }
             }
             pools.push(pool);

@@ -97,6 +97,8 @@ mod page;
 #[cfg(test)]
 mod monitoring;
 #[cfg(test)]
+mod migration;
+#[cfg(test)]
 mod api_client;
 #[cfg(test)]
 mod signer;

@@ -75,7 +75,8 @@ pub(super) fn scram_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>
     }
     vec![without_effect(
         "scramUsers has no effect after the first start of the cluster: a removed user can still log in, and an added \
-         one cannot; use /run/kraftlet/kafka configs --alter --user (docs/how-to/other-clients.md)",
+         one cannot; in a broker's pod, run /run/kraftlet/kafka configs --alter --user NAME with --add-config \
+         'SCRAM-SHA-512=[password=PASSWORD]' or --delete-config SCRAM-SHA-512",
     )]
 }
 

@@ -47,15 +47,15 @@ pub(super) fn node_ids(update: SettingsUpdate<'_>) -> Vec<Finding> {
 
 /// The chart creates the new StatefulSet while the old one still drains.
 pub(super) fn reused_ids(update: SettingsUpdate<'_>) -> Vec<Finding> {
-    let mut leaving = BTreeMap::new();
-    for pool in update.before.pools.iter().filter(|pool| update.now.pool(&pool.stateful_set).is_none()) {
-        leaving.extend(pool.nodes().map(|(_, id)| (id, &pool.stateful_set)));
-    }
-    if !update.is_of_chart || leaving.is_empty() {
+    if !update.is_of_chart {
         return Vec::new();
     }
+    let mut in_use = BTreeMap::new();
+    for pool in &update.before.pools {
+        in_use.extend(pool.nodes().map(|(_, id)| (id, &pool.stateful_set)));
+    }
     let refusal = update.now.pools.iter().flat_map(Pool::nodes).find_map(|(pod, id)| {
-        let set = leaving.get(&id)?;
+        let set = in_use.get(&id).filter(|set| **set != pod.stateful_set())?;
         let message = format!(
             "pools: {pod} would get the node id {id}, which a pod of pool {set} still uses; want other nodeIds"
         );
