@@ -49,8 +49,10 @@ webhook:
   # In PEM, the CA of the API servers' client certificates. The webhook then refuses reviews without such a certificate.
   clientCa: ""
 
-# The ports to which webhook and signer may connect: those of the API server itself, and each `agent.port` of your clusters.
 networkPolicy:
+  # Whether webhook and signer get NetworkPolicies. They allow all that both need, also in a namespace that denies all traffic.
+  enabled: true
+  # The ports to which they may connect: those of the API server itself, and each `agent.port` of your clusters.
   apiServerPorts: [443, 6443, 8443, 16443]
   agentPorts: [9640]
 

@@ -136,6 +136,11 @@ impl InstallationChart<'_> {
         want.remove("Namespace kraftlet-system");
         self.verify_equal("its namespace is that of manifests/namespaces.yaml", &want, &self.render("{}")?)?;
 
+        let mut without_policies = want.clone();
+        without_policies.retain(|name, _| !name.starts_with("NetworkPolicy"));
+        let found = self.render("networkPolicy: {enabled: false}")?;
+        self.verify_equal("networkPolicy.enabled: false removes only the policies", &without_policies, &found)?;
+
         want.retain(|name, _| !name.contains("kraftlet-signer") && name != "Namespace kraftlet-ca");
         self.verify_equal("signer: false removes only the signer", &want, &self.render("signer: false")?)
     }

@@ -1,5 +1,6 @@
 {{- $apiServerPorts := (.Values.networkPolicy).apiServerPorts | default (list 443 6443 8443 16443) -}}
 {{- $agentPorts := (.Values.networkPolicy).agentPorts | default (list 9640) -}}
+{{- if ne (toString (.Values.networkPolicy).enabled) "false" -}}
 # All clients may connect, because the responses contain no secrets. The webhook connects to the API server, to DNS and to agents.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -52,4 +53,5 @@ spec:
     {{- end }}
   # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
   - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
+{{- end }}
 {{- end }}

@@ -23,6 +23,9 @@ spec:
   destination:
     server: https://kubernetes.default.svc
     namespace: kraftlet-system
+  # GKE Autopilot extends the selectors of mutating webhooks. There, add:
+  # ignoreDifferences:
+  # - {group: admissionregistration.k8s.io, kind: MutatingWebhookConfiguration, jqPathExpressions: [".webhooks[].namespaceSelector"]}
   syncPolicy:
     automated: {prune: true, selfHeal: true}
     # Do not add Replace=true. It would remove the CA that the webhook writes to its configurations.
