@@ -1,6 +1,6 @@
 # What people write into the values of manifests/kafka, for the release `events`. `refusal` is a text in Helm's error, and `warning` one
 # in a warning of `kraftlet inject`. `want` has values in the injected objects, by kind, name and JSON pointer.
-# POD stands for StatefulSet/events/spec/template.
+# `note` is a text in Helm's notes. POD stands for StatefulSet/events/spec/template.
 
 # Images
 - values: {image: {repository: bitnamilegacy/kafka, tag: 4.4.0-debian-12-r1}}
@@ -50,6 +50,7 @@
 - values: {serviceAccount: {create: false, name: own}, settings: {agent: {events: true}}}
   want: {POD/spec/serviceAccountName: own, RoleBinding/events/subjects/0/name: own, ServiceAccount/own/kind: null}
 - {values: {serviceAccount: {create: false}}, refusal: want serviceAccount.name}
+- {values: {serviceAccount: {create: false, name: own, annotations: {a: b}}}, warning: "serviceAccount.annotations, without"}
 
 # Resources
 - values: {resources: {limits: {cpu: 2, memory: 2Gi}}, agentResources: {requests: {cpu: 50m, memory: 32Mi}, limits: {cpu: 1}}}
@@ -123,7 +124,9 @@
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
   want: {Service/events-2-external/spec/ports: [{name: out, port: 443, targetPort: 9094}]}
-- {values: {external: {listener: CLIENT, type: LoadBalancer}}, refusal: want an advertisedHost}
+- {values: {external: {listener: CLIENT, type: LoadBalancer}}, warning: want an advertisedHost}
+- {values: {external: {listener: CLIENT}}, warning: 'want advertisedPort: "{30100+nodeId}"'}
+- {values: {external: {type: LoadBalancer}}, warning: "external, without external.listener"}
 - values:
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com}]
@@ -171,7 +174,120 @@
 - values: {settings: {clients: {allow: [{namespace: kube-system, serviceAccount: shipper, produce: [logs]}]}}}
   warning: the namespace kube-system, where the webhook adds no sidecar
 
+# Proxies, and the bootstrap address outside Kubernetes
+- values:
+    external: {listener: OUT, firstNodePort: 31200, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
+  want:
+    Service/events-2-external/spec/ports/0/nodePort: 31202
+    Service/events-bootstrap-external/spec/ports/0/nodePort: 31199
+    Service/events-bootstrap-external/spec/publishNotReadyAddresses: null
+- values:
+    external: {listener: OUT}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
+  warning: unless a proxy maps the advertised port 7100 of events-0 to its node port 30100
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
+  want: {Service/events-2-external/spec/ports/0/port: 7102}
+- values:
+    external: {listener: OUT, firstNodePort: 30000, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
+  refusal: the node port 29999
+- values:
+    external: {listener: OUT, bootstrap: {host: kafka.example.com, nodePort: 30101}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
+  refusal: want a free one in external.bootstrap.nodePort
+- values:
+    external:
+      listener: OUT
+      type: LoadBalancer
+      loadBalancerSourceRanges: [192.0.2.0/24]
+      annotations: {internal: "true", address: "192.0.2.{41+ordinal}", name: "{pod}"}
+      bootstrap: {host: kafka.example.com, annotations: {name: all}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  want:
+    Service/events-bootstrap-external/spec/loadBalancerSourceRanges: [192.0.2.0/24]
+    Service/events-bootstrap-external/spec/ports/0/port: 443
+    Service/events-bootstrap-external/metadata/annotations/internal: "true"
+    Service/events-bootstrap-external/metadata/annotations/address: null
+    Service/events-bootstrap-external/metadata/annotations/name: all
+    Service/events-0-external/metadata/annotations/name: events-0
+- values:
+    external: {listener: OUT, loadBalancerSourceRanges: [192.0.2.0/24]}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  refusal: keeps no client out
+- values:
+    external: {listener: OUT, type: ClusterIP, route: {enabled: true}, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  want:
+    Route/events-1/metadata/annotations/kraftlet.dev~1serves: pod/events-1
+    Route/events-1/spec/host: events-1.example.com
+    Route/events-1/spec/tls/termination: passthrough
+    Route/events-1/spec/port/targetPort: out
+    Route/events-bootstrap/spec/to/name: events-bootstrap-external
+- values:
+    external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  note: '"events-2.example.com","kafka.example.com"]'
+- values:
+    external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}, bootstrap: {host: events-0.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  refusal: which is the address of a broker
+- values:
+    external: {listener: OUT, ingress: {enabled: true}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  warning: it opens a second way to the brokers
+- values:
+    external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
+  warning: "want advertisedPort: 443"
+- values:
+    external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", securityProtocol: PLAINTEXT}]
+  refusal: want SSL or SASL_SSL
+
+# Whether the notes and kraftlet report that all clients of a further listener are denied
+- {denied: true, listener: {securityProtocol: PLAINTEXT}, settings: {}}
+- {denied: true, listener: {clientAuth: none}, settings: {superUsers: ["User:CN=admin"]}}
+- {denied: false, listener: {clientAuth: requested}, settings: {superUsers: ["User:CN=admin"]}}
+- {denied: false, listener: {securityProtocol: PLAINTEXT, clientAuth: none}, settings: {authorizer: none}}
+- {denied: false, listener: {securityProtocol: PLAINTEXT}, settings: {clients: {allow: [{principal: "User:ANONYMOUS", produce: [a]}]}}}
+- {denied: false, listener: {securityProtocol: PLAINTEXT}, settings: {clients: {allow: [{principal: "User:*", produce: [a]}]}}}
+- {denied: false, listener: {securityProtocol: PLAINTEXT}, settings: {properties: {all: {allow.everyone.if.no.acl.found: true}}}}
+- {denied: false, listener: {securityProtocol: PLAINTEXT}, settings: {properties: {all: {authorizer.class.name: com.example.Opa}}}}
+- {denied: true, listener: {securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}, settings: {superUsers: ["User:CN=admin"]}}
+- {denied: false, listener: {securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}, settings: {superUsers: ["User:admin"]}}
+- {denied: true, listener: {}, settings: {clients: {allow: [{namespace: a, serviceAccount: b, produce: null}]}}}
+- {denied: false, listener: {}, settings: {clients: {allow: [{namespace: a, serviceAccount: b, produce: [a]}]}}}
+- {values: {settings: {clients: {allow: null}}}, note: Kafka denies all clients of listener CLIENT}
+- {values: {settings: {clients: {allow: null}}}, want: {ConfigMap/events/kind: ConfigMap}}
+- values: {settings: {scramUsers: [{name: a, mechanism: SCRAM-SHA-256, passwordFile: /a}]}}
+  note: "--add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
+
+# Placement and policies
+- values:
+    affinity:
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: a, labelSelector: {matchLabels: {strimzi.io/cluster: events}}}]
+  warning: affinity.podAntiAffinity, for spreading events
+- values:
+    podLabels: {team: a}
+    affinity:
+      podAntiAffinity:
+        preferredDuringSchedulingIgnoredDuringExecution:
+        - {weight: 1, podAffinityTerm: {topologyKey: a, labelSelector: {matchExpressions: [{key: team, operator: In, values: [a]}]}}}
+  want: {StatefulSet/events/metadata/annotations/kraftlet.dev~1unused-values: null}
+- values: {topologySpreadConstraints: [{labelSelector: {matchExpressions: [{key: strimzi.io/name, operator: Exists}]}}]}
+  warning: topologySpreadConstraints, in events
+- values: {settings: {agent: {port: 9650}}, livenessProbe: {exec: {command: ["true"]}}}
+  want: {POD/spec/containers/0/readinessProbe/httpGet/port: 9650, POD/spec/containers/0/livenessProbe/exec/command: ["true"]}
+- values: {networkPolicy: {egress: true, apiServerPorts: [], extraEgress: [{ports: [{port: 9000}]}]}}
+  want: {NetworkPolicy/events/spec/egress/3: {ports: [{port: 9000}]}}
+- {values: {networkPolicy: {extraEgress: [{}]}}, warning: networkPolicy.extraEgress}
+
 # Kafka's own metrics
+- {values: {metrics: {podMonitor: {enabled: true}}}, warning: "metrics.podMonitor, without metrics.jmx"}
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}
   want:
     POD/spec/containers/0/env/1/value: -Da=b
@@ -203,3 +319,4 @@
 # Properties
 - values: {settings: {strictProperties: true, properties: {all: {max.request.size: 8000000}}}}
   warning: it is a key of clients, and brokers have message.max.bytes
+- {values: {settings: {properties: {all: {log.cleaner.min.cleanable.ratio: 0.25}}}}, want: {ConfigMap/events/kind: ConfigMap}}

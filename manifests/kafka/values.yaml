@@ -8,6 +8,24 @@ settings:
   - {name: INTERNAL, port: 9091, for: [brokers]}
   - {name: CLIENT, port: 9092, for: [clients]}
 
+  # Kafka's configuration (server.properties).
+  # properties:
+  #   all:
+  #     log.retention.hours: 72
+  #     auto.create.topics.enable: false
+
+  # ACLs. Kafka denies all other clients, unless you set `authorizer: none`. The pods of a service account also get a certificate for mTLS.
+  # clients:
+  #   allow:
+  #   - {namespace: shop, serviceAccount: web, produce: [orders], consume: [stock-*], groups: [web]}
+  #   - {principal: "User:CN=billing", consume: [orders], groups: [billing]}
+
+  # Certificates from cert-manager. For a Secret with tls.crt, tls.key and ca.crt, the source is {secret: {name: kafka-tls}}.
+  # certificates:
+  #   node:
+  #     source: {certManager: {issuer: {name: company, kind: ClusterIssuer}}}
+  #     lifetime: 30d
+
 # Listeners beside those, such as [{name: PARTNERS, port: 9094, for: [clients]}].
 extraListeners: []
 
@@ -47,6 +65,9 @@ serviceAccount:
 
 # Requests and limits of kraftlet's init container and sidecar, merged into their defaults: docs/reference/annotations.md.
 agentResources: {}
+
+# For Kafka's container, if a policy requires one. Kafka needs none, and a probe can kill a broker that is only slow.
+livenessProbe: {}
 
 # Stops all nodes, and keeps their disks: docs/how-to/stop-enlarge-remove.md.
 stopped: false
@@ -103,12 +124,18 @@ networkPolicy:
   clients: []
   # Further rules, as for the ports of extraContainers.
   extraIngress: []
+  # For a namespace that denies egress. The pods may then connect only to DNS, each other, the signer, and what the next two values allow.
+  egress: false
+  # The ports of the API server, at any address. To allow only its addresses, set [] here and add a rule to extraEgress.
+  apiServerPorts: [443, 6443, 8443, 16443]
+  # Further rules, as for tiered storage or an OAuth server.
+  extraEgress: []
 
 # A Service for each broker, for clients outside Kubernetes.
 external:
   # The name of a listener with an advertisedHost; by default there are no such Services.
   listener: ""
-  # NodePort, LoadBalancer, or ClusterIP behind a gateway.
+  # NodePort, LoadBalancer, or ClusterIP behind a gateway, an Ingress or a Route.
   type: NodePort
   # The node port of a broker is this number plus its node id. If your Kubernetes has node ports above 32767, set lastNodePort too.
   firstNodePort: 30100
@@ -120,6 +147,23 @@ external:
   loadBalancerSourceRanges: []
   # With ClusterIP: the Gateways to which a TLSRoute for each broker is attached.
   parentRefs: []
+  # With ClusterIP: an Ingress for each broker, with ingress-nginx's annotation for TLS passthrough. Add that of another controller.
+  ingress:
+    enabled: false
+    className: ""
+    annotations: {}
+  # With ClusterIP: an OpenShift Route with TLS passthrough for each broker.
+  route:
+    enabled: false
+    annotations: {}
+  # One address for bootstrap.servers, which leads to the ready brokers. It gets the same kinds of objects as a broker.
+  bootstrap:
+    # Its DNS name or IP address, which is added to the listener's certificate; by default there is no such address.
+    host: ""
+    # With 0, firstNodePort minus 1.
+    nodePort: 0
+    # In addition to the annotations above that are the same for all brokers.
+    annotations: {}
 
 metrics:
   # The namespace from which the NetworkPolicy lets Prometheus connect.

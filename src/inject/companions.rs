@@ -9,9 +9,10 @@ use crate::base::Reason;
 use crate::cluster::Cluster;
 use crate::inject::admission_review::AdmissionRequest;
 use crate::kubernetes::{
-    CLUSTER_ANNOTATION, PodName, REVISION_ANNOTATION, SERVES_ANNOTATION, annotation, is_dns_name, object_name,
+    ACCEPT_ANNOTATION, CLUSTER_ANNOTATION, PodName, REVISION_ANNOTATION, SERVES_ANNOTATION, annotation,
+    annotation_lists, is_dns_name, object_name,
 };
-use crate::manifest::InjectionRefusal;
+use crate::manifest::{InjectionRefusal, parse_settings};
 
 /// The deletion of an object with [`SERVES_ANNOTATION`].
 #[derive(Debug)]
@@ -24,9 +25,11 @@ pub struct CompanionDeletion {
     pub ordinal: Option<u32>,
 }
 
-const KINDS: [(&str, &str); 4] = [
+const KINDS: [(&str, &str); 6] = [
     ("services", "Service"),
     ("tlsroutes", "TLSRoute"),
+    ("ingresses", "Ingress"),
+    ("routes", "Route"),
     ("networkpolicies", "NetworkPolicy"),
     ("poddisruptionbudgets", "PodDisruptionBudget"),
 ];
@@ -62,12 +65,14 @@ impl CompanionDeletion {
     }
 }
 
-/// The ConfigMap that must have been changed before this object, if the object follows other settings than before.
+/// The ConfigMap that must have been changed before this object, if the object follows other settings than before,
+/// or gets another port outside Kubernetes.
 pub fn followed_settings(request: &AdmissionRequest) -> Option<&str> {
     kind(request)?;
     let revision = annotation(&request.object, REVISION_ANNOTATION)?;
+    let has_same_settings = annotation(&request.old_object, REVISION_ANNOTATION) == Some(revision);
     // In a dry run, the settings of the same commit are not stored.
-    if request.dry_run || annotation(&request.old_object, REVISION_ANNOTATION) == Some(revision) {
+    if request.dry_run || (has_same_settings && moved_port(request).is_none()) {
         return None;
     }
     config_map_of(&request.object)
@@ -76,7 +81,7 @@ pub fn followed_settings(request: &AdmissionRequest) -> Option<&str> {
 /// `stored` is the ConfigMap of [`followed_settings`], or null.
 pub fn check_followed_settings(request: &AdmissionRequest, stored: &Value) -> Result<(), InjectionRefusal> {
     if stored.is_null() || annotation(stored, REVISION_ANNOTATION) == annotation(&request.object, REVISION_ANNOTATION) {
-        return Ok(());
+        return check_advertised_port(request, stored);
     }
     let message = format!(
         "{} {} would change for settings that ConfigMap {} does not have, and could close ports that the nodes use; \
@@ -86,6 +91,48 @@ pub fn check_followed_settings(request: &AdmissionRequest, stored: &Value) -> Re
         object_name(stored)
     );
     Err(InjectionRefusal::new(Reason::SettingsMissing, message))
+}
+
+/// Refuses to move the node port or the load balancer that a broker advertises. The chart cannot tell that from a new
+/// cluster behind a proxy.
+fn check_advertised_port(request: &AdmissionRequest, stored: &Value) -> Result<(), InjectionRefusal> {
+    let reason = Reason::ChangeNeedsStages;
+    let Some(port) = moved_port(request) else { return Ok(()) };
+    if annotation_lists(stored, ACCEPT_ANNOTATION, reason.name()) || advertised_port(request, stored) != Some(port) {
+        return Ok(());
+    }
+    let message = format!(
+        "Service {} would move away from the advertised port {port}; want the former external.type and \
+         external.firstNodePort. If the clients still reach it, set {ACCEPT_ANNOTATION}: {reason} in settingsAnnotations",
+        object_name(&request.object)
+    );
+    Err(InjectionRefusal::new(reason, message))
+}
+
+/// The former port outside Kubernetes, if a Service gets another one, or another type, for the same listener.
+fn moved_port(request: &AdmissionRequest) -> Option<u64> {
+    let port = external_port_field(&request.old_object)?;
+    let is_kept = |field| request.old_object.pointer(field) == request.object.pointer(field);
+    let has_moved = external_port_field(&request.object)? != port || !is_kept(port);
+    request.old_object.pointer(port)?.as_u64().filter(|_| has_moved && is_kept("/spec/ports/0/targetPort"))
+}
+
+fn external_port_field(service: &Value) -> Option<&'static str> {
+    match service.pointer("/spec/type")?.as_str()? {
+        "NodePort" => Some("/spec/ports/0/nodePort"),
+        "LoadBalancer" => Some("/spec/ports/0/port"),
+        _ => None,
+    }
+}
+
+/// The port that the broker of a Service advertises for the listener behind it.
+fn advertised_port(request: &AdmissionRequest, stored: &Value) -> Option<u64> {
+    let pod: PodName = annotation(&request.object, SERVES_ANNOTATION)?.strip_prefix("pod/")?.parse().ok()?;
+    let target = request.object.pointer("/spec/ports/0/targetPort")?;
+    let cluster = parse_settings(stored).ok()?;
+    let listener = cluster.listeners.iter().find(|listener| *target == listener.port)?;
+    let node = cluster.nodes(Some(&request.namespace)).into_iter().find(|node| node.pod == pod)?;
+    cluster.render(&listener.advertised_port, &node).ok()?.parse().ok()
 }
 
 fn kind(request: &AdmissionRequest) -> Option<&'static str> {

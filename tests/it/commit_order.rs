@@ -61,7 +61,7 @@ async fn scale_down_is_not_judged_by_cached_settings() {
 async fn ports_change_only_after_the_settings() {
     let (_, webhook) = cluster();
     let key = "kraftlet.dev/settings-revision";
-    for resource in ["services", "networkpolicies", "tlsroutes"] {
+    for resource in ["services", "networkpolicies", "tlsroutes", "ingresses", "routes"] {
         for (revision, dry_run, want) in
             [("1a", false, None), ("2b", false, Some("SettingsMissing")), ("2b", true, None)]
         {
@@ -70,6 +70,27 @@ async fn ports_change_only_after_the_settings() {
             assert_eq!(refusal(&webhook, update).await, json!(want), "{resource} {revision} {dry_run}");
         }
     }
+}
+
+#[tokio::test]
+async fn advertised_node_port_moves_only_if_accepted() {
+    let (objects, webhook) = cluster();
+    let exposed = |kind: &str, node_port: u16| {
+        let mut service = service("kraftlet.dev/serves", "pod/events-1");
+        service["metadata"]["annotations"]["kraftlet.dev/settings-revision"] = json!("1a");
+        service["spec"] = json!({"type": kind, "ports": [{"port": 9092, "targetPort": 9092, "nodePort": node_port}]});
+        service
+    };
+    let change = |from, kind, to| request("UPDATE", "services", &exposed("NodePort", from), &exposed(kind, to));
+
+    // The example advertises 9092.
+    assert_eq!(refusal(&webhook, change(9092, "NodePort", 30101)).await, "ChangeNeedsStages");
+    assert_eq!(refusal(&webhook, change(9092, "LoadBalancer", 9092)).await, "ChangeNeedsStages");
+    assert_eq!(refusal(&webhook, change(30101, "NodePort", 9092)).await, Value::Null);
+
+    objects
+        .edit(SETTINGS, |stored| stored["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("ChangeNeedsStages"));
+    assert_eq!(refusal(&webhook, change(9092, "NodePort", 30101)).await, Value::Null);
 }
 
 #[tokio::test]

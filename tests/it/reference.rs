@@ -108,7 +108,9 @@ fn chart_has_the_schema_of_the_reference() {
     let value = json!({"type": ["string", "boolean", "integer"], "minimum": -limit, "maximum": limit});
     for group in definitions["PropertiesByRole"]["properties"].as_object_mut().unwrap().values_mut() {
         group["additionalProperties"] = value.clone();
+        group["patternProperties"] = json!({r"\.ratio$": {"type": ["string", "number"]}});
     }
+    allow_keys_without_entries(keys, &mut definitions);
     let found = fs::read_to_string(file).unwrap();
     let mut schema: Value = serde_json::from_str(&found).unwrap();
     let required = ["kafkaVersion", "listeners"];
@@ -116,6 +118,24 @@ fn chart_has_the_schema_of_the_reference() {
         json!({"type": "object", "additionalProperties": false, "required": required, "properties": keys});
     schema["$defs"] = definitions;
     check_file(file, &format!("{schema:#}\n"));
+}
+
+/// A list or a map is null after its last entry was deleted. The chart removes such keys from the settings.
+fn allow_keys_without_entries(keys: &mut serde_json::Map<String, Value>, definitions: &mut Value) {
+    definitions["ClientSettings"].as_object_mut().unwrap().remove("required");
+    let maps = ["AgentSettings", "CertificateSettings", "MembershipSettings", "PropertiesByRole", "QuorumSettings"];
+    for name in maps.into_iter().chain(["Source", "StorageSettings"]) {
+        definitions[name]["type"] = json!(["object", "null"]);
+    }
+
+    let mappings = definitions.as_object_mut().unwrap().values_mut();
+    let nested = mappings.filter_map(|mapping| mapping.get_mut("properties")?.as_object_mut()).flatten();
+    for (key, field) in nested.chain(keys) {
+        let is_required = ["listeners", "for", "roles"].contains(&key.as_str());
+        if !is_required && matches!(field.get("type").and_then(Value::as_str), Some("array" | "object")) {
+            field["type"] = json!([field["type"], "null"]);
+        }
+    }
 }
 
 /// A row for each key of a mapping, each followed by the rows of the keys below it.

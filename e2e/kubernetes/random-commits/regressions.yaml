@@ -30,6 +30,9 @@
 - name: other node ports
   set: {/external/firstNodePort: 30200, /extraListeners/0/advertisedPort: "{30200+nodeId}"}
   refusal: clients of EXTERNAL would reach a broker only after its restart
+- name: other node ports than the brokers advertise
+  set: {/external/firstNodePort: 30200}
+  refusal: would move away from the advertised port
 - name: another port for clients
   set: {/settings/listeners/2/port: 9192}
   refusal: add a listener with another name and port

@@ -59,6 +59,7 @@ volumes: [[{name: files, secret: {secretName: others}}], [{name: data, emptyDir:
 volumeMounts: [[{name: files, mountPath: /etc/files, readOnly: true}], [{name: files, mountPath: /etc/elsewhere}]]
 initContainers: [[{name: prepare, image: localhost/tool, imagePullPolicy: Never}]]
 extraContainers: [[{name: logs, image: localhost/tool, imagePullPolicy: Never}]]
+livenessProbe: [{exec: {command: ["true"]}}]
 serviceAccount.name: [tiering]
 
 # Network. The checker's client is in the namespace shop.
@@ -72,6 +73,11 @@ lastNodePort: [30101]
 loadBalancerClass: [example.com/internal]
 loadBalancerSourceRanges: [[198.51.100.0/24]]
 parentRefs: [[{name: other}]]
+className: [nginx]
+bootstrap.host: [bootstrap.example.com]
+nodePort: [30050]
+apiServerPorts: [[7443]]
+extraEgress: [[{ports: [{port: 9000}]}]]
 
 # Listeners
 listeners[]:

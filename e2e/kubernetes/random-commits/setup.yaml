@@ -25,7 +25,7 @@ kind: PriorityClass
 metadata: {name: commits}
 value: 0
 ---
-# Stand-ins without a schema, for the two kinds of the chart that Kubernetes does not have.
+# Stand-ins without a schema, for the kinds of the chart that Kubernetes does not have.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: podmonitors.monitoring.coreos.com}
@@ -44,4 +44,13 @@ spec:
   group: gateway.networking.k8s.io
   scope: Namespaced
   names: {kind: TLSRoute, plural: tlsroutes}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: routes.route.openshift.io}
+spec:
+  group: route.openshift.io
+  scope: Namespaced
+  names: {kind: Route, plural: routes}
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]

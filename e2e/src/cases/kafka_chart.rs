@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::Result;
 use regex::Regex;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kubernetes::manifests::parse_objects;
@@ -40,15 +40,12 @@ const REFUSED: &[(&str, &str)] = &[
         "log.flush.interval.messages",
     ),
     ("external: {listener: OUTSIDE}", "external.listener is OUTSIDE"),
-    ("external: {listener: CLIENT}", "advertises the port 9092; want advertisedPort: \"{30100+nodeId}\""),
-    ("external: {type: LoadBalancer}", "external has no effect"),
     ("podLabels: {app: other}", "podLabels.app has no effect"),
     ("podAnnotations: {kraftlet.dev/cluster: other}", "podAnnotations.kraftlet.dev/cluster has no effect"),
     (
         "pools: [{name: with-the-release-this-name-is-too-long-for-a-label, roles: [broker, controller]}]",
         "52 characters",
     ),
-    ("metrics: {podMonitor: {enabled: true}}", "metrics.podMonitor has no effect"),
 ];
 
 /// Values beside the dedicated pools, and whether they restart the controllers and the brokers.
@@ -85,6 +82,8 @@ enum ValuesCase {
     Rendered { values: Value, want: BTreeMap<String, Value> },
     Refused { values: Value, refusal: String },
     Warned { values: Value, warning: String },
+    Noted { values: Value, note: String },
+    Access { listener: Value, settings: Value, denied: bool },
 }
 
 struct KafkaChart<'a> {
@@ -112,9 +111,15 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
             ValuesCase::Rendered { values, want } => chart.verify_fields(&values.to_string(), &want)?,
             ValuesCase::Refused { values, refusal } => chart.verify_refusal(&values.to_string(), &refusal)?,
             ValuesCase::Warned { values, warning } => chart.verify_warning(&values.to_string(), &warning)?,
+            ValuesCase::Noted { values, note } => {
+                let notes = chart.notes(&values.to_string())?;
+                context.verify_observed(&format!("{values} gets the note {note}"), notes.contains(&note), &notes)?;
+            }
+            ValuesCase::Access { listener, settings, denied } => chart.verify_denial(listener, &settings, denied)?,
         }
     }
     chart.verify_keys_without_entries()?;
+    chart.verify_commented_examples()?;
     chart.verify_as_dependency()?;
     let before = chart.pod_templates("]")?;
     for (values, want) in CHANGES {
@@ -165,11 +170,48 @@ impl KafkaChart<'_> {
         let defaults = fs::read_to_string(repository().join("manifests/kafka/values.yaml"))?;
         let common = defaults.replace(": []\n", ":\n").replace(": {}\n", ":\n");
         let in_pool = "pools: [{roles: [broker, controller], env: null, podLabels: null, resources: {limits: null}}]";
+        let in_settings = "settings: {agent: null, clients: null, properties: null, scramUsers: null, superUsers: null, \
+                           storage: null, quorum: null, certificates: {node: {names: null, source: null}}}";
 
         let want = self.render("{}")?;
-        for values in [common.as_str(), in_pool] {
+        for values in [common.as_str(), in_pool, in_settings] {
             let found = self.render(values)?;
             self.context.verify_observed("keys without entries change nothing", found == want, &found)?;
+        }
+        Ok(())
+    }
+
+    fn verify_commented_examples(&self) -> Result<()> {
+        let defaults = fs::read_to_string(repository().join("manifests/kafka/values.yaml"))?;
+        let values = Regex::new(r"(?m)^  # (\w+:$|  )")?.replace_all(&defaults, "  $1");
+        self.context.verify("values.yaml has examples", values.contains("\n  clients:\n    allow:"))?;
+        self.verify_example("the examples in values.yaml", &values)
+    }
+
+    /// The notes of an upgrade. `helm template` does not print them, so a copy of the chart has them in an object.
+    fn notes(&self, values: &str) -> Result<String> {
+        let copy = self.context.folder.join("with-notes");
+        if !copy.exists() {
+            output_of(Command::new("cp").arg("--recursive").arg(repository().join("manifests/kafka")).arg(&copy))?;
+            let notes = r#"notes: {{ include (print .Template.BasePath "/NOTES.txt") . | toYaml }}"#;
+            fs::write(copy.join("templates/notes.yaml"), notes)?;
+        }
+        let mut helm = Command::new(&self.helm);
+        helm.args(["template", "events", "--namespace", "prod", "--kube-version", "1.30.0", "--is-upgrade"]);
+        helm.args(["--show-only", "templates/notes.yaml", "--values", "-"]).arg(copy);
+        Ok(run_command_with_input(&mut helm, values)?.require_success("helm")?.stdout)
+    }
+
+    /// The notes and kraftlet must agree on whether all clients of a listener are denied.
+    fn verify_denial(&self, mut listener: Value, settings: &Value, want: bool) -> Result<()> {
+        listener["name"] = json!("APPS");
+        listener["port"] = json!(9094);
+        listener["for"] = json!(["clients"]);
+        let values = json!({"extraListeners": [listener], "settings": settings}).to_string();
+
+        for output in [self.notes(&values)?, self.kraftlet("inject -f -", &self.render(&values)?)?] {
+            let is_denied = output.contains("Kafka denies all clients of listener APPS");
+            self.context.verify(&format!("{values} is reported as denying all: {want}"), is_denied == want)?;
         }
         Ok(())
     }

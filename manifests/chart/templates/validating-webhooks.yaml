@@ -172,21 +172,28 @@ webhooks:
   - apiGroups: [networking.k8s.io]
     apiVersions: [v1]
     operations: [UPDATE]
-    resources: [networkpolicies]
+    resources: [networkpolicies, ingresses]
     scope: Namespaced
   - apiGroups: [gateway.networking.k8s.io]
     apiVersions: [v1]
     operations: [UPDATE]
     resources: [tlsroutes]
     scope: Namespaced
+  - apiGroups: [route.openshift.io]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [routes]
+    scope: Namespaced
   namespaceSelector:
     matchExpressions:
     - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, kube-node-lease, kraftlet-system]}
   matchConditions:
-  - name: follows-other-settings
+  - name: follows-other-settings-or-moves-a-port
     expression: >-
       object.metadata.?annotations[?'kraftlet.dev/settings-revision'].hasValue() &&
-      object.metadata.?annotations[?'kraftlet.dev/settings-revision'] != oldObject.metadata.?annotations[?'kraftlet.dev/settings-revision']
+      (object.metadata.?annotations[?'kraftlet.dev/settings-revision'] != oldObject.metadata.?annotations[?'kraftlet.dev/settings-revision'] ||
+      request.resource.resource == 'services' && 'kraftlet.dev/serves' in object.metadata.annotations &&
+      (object.spec.?ports != oldObject.spec.?ports || object.spec.?type != oldObject.spec.?type))
   # In the output of helm template, a NetworkPolicy comes before the settings. So it may open further ports at any time.
   - name: may-close-a-port
     expression: >-
@@ -216,6 +223,16 @@ webhooks:
     apiVersions: [v1]
     operations: [DELETE]
     resources: [tlsroutes]
+    scope: Namespaced
+  - apiGroups: [networking.k8s.io]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [ingresses]
+    scope: Namespaced
+  - apiGroups: [route.openshift.io]
+    apiVersions: [v1]
+    operations: [DELETE]
+    resources: [routes]
     scope: Namespaced
   namespaceSelector:
     matchExpressions:

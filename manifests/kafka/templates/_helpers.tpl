@@ -30,6 +30,18 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 {{- end }}
 
+{{- define "kraftlet.kafka.podLabels" -}}
+{{ include "kraftlet.kafka.selectorLabels" .root }}
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+pool: {{ .pool.statefulSet | quote }}
+{{- range .pool.roles }}
+{{ . }}: "true"
+{{- end }}
+{{- with mergeOverwrite (.pool.commonLabels | default dict) .pool.podLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
 {{- /* The annotations of all objects. The argument is a list: the root, and further annotations, of which the last count.
 Without PruneLast, Argo CD would delete the objects of a pool before the settings have started its drain. */ -}}
 {{- define "kraftlet.kafka.annotations" }}

@@ -8,6 +8,7 @@ global.{{ $key }}, in this chart
   {{- end }}
   {{- range include "kraftlet.kafka.pools" . | fromJsonArray }}
     {{- include "kraftlet.kafka.unusedInPool" (dict "common" $.Values "pool" .) }}
+    {{- include "kraftlet.kafka.unusedPlacement" (dict "root" $ "pool" .) }}
     {{- include "kraftlet.kafka.unusedDisks" (dict "settings" $.Values.settings "pool" .) }}
   {{- end }}
   {{- if not .Values.networkPolicy.enabled }}
@@ -17,24 +18,25 @@ networkPolicy.clients, networkPolicy.extraIngress and metrics.namespace, without
   {{- else if and .Values.external.listener (ne (toString .Values.external.type) "ClusterIP") }}
     {{- include "kraftlet.kafka.closedExternalPort" . }}
   {{- end }}
+  {{- with .Values.networkPolicy }}
+    {{- $hasOwnPorts := and (hasKey . "apiServerPorts") (ne (toJson .apiServerPorts) "[443,6443,8443,16443]") }}
+    {{- if and (or .egress .extraEgress $hasOwnPorts) (not (and .enabled .egress)) }}
+networkPolicy.extraEgress, apiServerPorts and the other rules for egress, without both networkPolicy.enabled and networkPolicy.egress
+    {{- end }}
+  {{- end }}
   {{- if and .Values.metrics.jmxFrom (not .Values.metrics.jmx) }}
 metrics.jmxFrom, without metrics.jmx
   {{- end }}
   {{- if and (.Values.metrics.podMonitor).labels (not .Values.metrics.podMonitor.enabled) }}
 metrics.podMonitor.labels, without metrics.podMonitor.enabled
   {{- end }}
-  {{- with .Values.external }}
-    {{- if and (or (ne (int .firstNodePort) 30100) .lastNodePort) (not (and .listener (eq .type "NodePort"))) }}
-external.firstNodePort and external.lastNodePort, without node ports
-    {{- end }}
+  {{- if and (.Values.metrics.podMonitor).enabled (not .Values.metrics.jmx) }}
+metrics.podMonitor, without metrics.jmx; the chart kraftlet has a PodMonitor for the agents
   {{- end }}
-  {{- with $broker := include "kraftlet.kafka.externalBrokers" . | fromJsonArray | first }}
-    {{- range $key, $text := $.Values.external.annotations }}
-      {{- with include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker) | regexFind `\{[-+*/% \w]*[A-Za-z][-+*/% \w]*\}` }}
-{{ . }} in external.annotations.{{ $key }}, which stays as it is; want {pod}, {ordinal}, {nodeId}, or a sum such as {41+ordinal}
-      {{- end }}
-    {{- end }}
+  {{- if and (.Values.serviceAccount).annotations (eq (toString .Values.serviceAccount.create) "false") }}
+serviceAccount.annotations, without serviceAccount.create
   {{- end }}
+  {{- include "kraftlet.kafka.unusedExternal" . }}
   {{- if and .Values.image.registry (.Values.global).imageRegistry }}
 image.registry, beside global.imageRegistry
   {{- end }}
@@ -64,31 +66,43 @@ nameOverride, beside fullnameOverride
       {{- end }}
     {{- end }}
   {{- end }}
+{{- end }}
+
+{{- /* Rules for placement replace the default ones. With the labels of another chart or operator, they select no pod. */ -}}
+{{- define "kraftlet.kafka.unusedPlacement" }}
+  {{- $labels := include "kraftlet.kafka.podLabels" . | fromYaml }}
+  {{- /* The webhook adds this label. */}}
+  {{- $_ := set $labels "kraftlet.dev/cluster" $labels.app }}
+  {{- $want := printf "a labelSelector that selects its pods, such as {matchLabels: {pool: %s}}" .pool.statefulSet }}
   {{- range .pool.topologySpreadConstraints }}
-    {{- if not (hasKey . "labelSelector") }}
-topologySpreadConstraints, without a labelSelector such as {matchLabels: {pool: {{ $.pool.statefulSet -}} }}
+    {{- if not (include "kraftlet.kafka.selects" (dict "selector" .labelSelector "labels" $labels)) }}
+topologySpreadConstraints, in {{ $.pool.statefulSet }}, without {{ $want }}
+    {{- end }}
+  {{- end }}
+  {{- with (.pool.affinity).podAntiAffinity }}
+    {{- $terms := .requiredDuringSchedulingIgnoredDuringExecution | default list }}
+    {{- range .preferredDuringSchedulingIgnoredDuringExecution }}{{ $terms = append $terms (.podAffinityTerm | default dict) }}{{ end }}
+    {{- $selectsPool := false }}
+    {{- range $terms }}
+      {{- if include "kraftlet.kafka.selects" (dict "selector" .labelSelector "labels" $labels) }}{{ $selectsPool = true }}{{ end }}
+    {{- end }}
+    {{- if not $selectsPool }}
+affinity.podAntiAffinity, for spreading {{ $.pool.statefulSet }} over machines, without {{ $want }}
     {{- end }}
   {{- end }}
 {{- end }}
 
-{{- /* The selectors of a NetworkPolicy match only pods. */ -}}
-{{- define "kraftlet.kafka.closedExternalPort" }}
-  {{- $port := int (include "kraftlet.kafka.externalListener" . | fromJson).port }}
-  {{- $isOpen := false }}
-  {{- range append (.Values.networkPolicy.extraIngress | default list) (dict "from" .Values.networkPolicy.clients) }}
-    {{- $hasPort := empty .ports }}
-    {{- range .ports }}
-      {{- if or (not .port) (and (le (int .port) $port) (le $port (int (.endPort | default .port)))) }}{{ $hasPort = true }}{{ end }}
-    {{- end }}
-    {{- $hasAddresses := empty .from }}
-    {{- range .from }}
-      {{- if .ipBlock }}{{ $hasAddresses = true }}{{ end }}
-    {{- end }}
-    {{- if and $hasPort $hasAddresses }}{{ $isOpen = true }}{{ end }}
+{{- /* Prints "true" if .selector matches .labels. */ -}}
+{{- define "kraftlet.kafka.selects" }}
+  {{- $matches := kindIs "map" .selector }}
+  {{- range $key, $value := (.selector).matchLabels }}
+    {{- if ne (get $.labels $key) (toString $value) }}{{ $matches = false }}{{ end }}
   {{- end }}
-  {{- if not $isOpen }}
-external.listener, for clients outside Kubernetes, because networkPolicy.clients admits only pods to port {{ $port }}; add an ipBlock there
+  {{- range (.selector).matchExpressions }}
+    {{- $isFound := and (hasKey $.labels .key) (or (not .values) (has (get $.labels .key) .values)) }}
+    {{- if ne $isFound (has .operator (list "In" "Exists")) }}{{ $matches = false }}{{ end }}
   {{- end }}
+  {{- if $matches }}true{{ end }}
 {{- end }}
 
 {{- /* The further claims that only Kafka mounts, at a path that no setting or variable names. */ -}}

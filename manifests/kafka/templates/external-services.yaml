@@ -1,51 +1,39 @@
 {{- $external := .Values.external }}
 {{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
-{{- $revisions := include "kraftlet.kafka.revisions" . }}
-{{- range $broker := include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
-{{- $annotations := dict }}
-{{- range $key, $text := $external.annotations }}
-  {{- $_ := set $annotations $key (include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker)) }}
-{{- end }}
+{{- range include "kraftlet.kafka.externalAddresses" . | fromJsonArray }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .pod }}-external
-  namespace: {{ $.Release.Namespace | quote }}
-  labels:
-    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
-    pool: {{ .statefulSet | quote }}
-  annotations:
-    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
-    kraftlet.dev/settings-revision: {{ $revisions | quote }}
-    # If the broker is removed, the webhook keeps this until the broker is drained.
-    kraftlet.dev/serves: pod/{{ .pod }}
-    {{- include "kraftlet.kafka.annotations" (list $ $annotations) | nindent 4 }}
+  name: {{ .name }}-external
+  {{- include "kraftlet.kafka.externalMetadata" (dict "root" $ "address" . "annotations" $external.annotations) | nindent 2 }}
 spec:
   type: {{ $external.type }}
-  # A broker leads its partitions also while its pod is not ready, as during a restart of the sidecar.
-  publishNotReadyAddresses: true
-  {{- with $external.externalTrafficPolicy }}
+  {{- with and (ne $external.type "ClusterIP") $external.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
-  {{- with $external.loadBalancerClass }}
+  {{- with and (eq $external.type "LoadBalancer") $external.loadBalancerClass }}
   loadBalancerClass: {{ quote . }}
   {{- end }}
   {{- with $external.loadBalancerSourceRanges }}
   loadBalancerSourceRanges:
   {{- toYaml . | nindent 2 }}
   {{- end }}
+  {{- if .pool }}
+  # A broker leads its partitions also while its pod is not ready, as during a restart of the sidecar.
+  publishNotReadyAddresses: true
   selector:
-    statefulset.kubernetes.io/pod-name: {{ .pod }}
+    statefulset.kubernetes.io/pod-name: {{ .name }}
+  {{- else }}
+  selector:
+    {{- include "kraftlet.kafka.selectorLabels" $ | nindent 4 }}
+    broker: "true"
+  {{- end }}
   ports:
   - name: {{ include "kraftlet.kafka.portName" $listener.name | quote }}
     targetPort: {{ $listener.port }}
-    {{- if eq $external.type "LoadBalancer" }}
-    port: {{ $listener.advertisedPort | default $listener.port | int }}
-    {{- else }}
-    port: {{ $listener.port }}
-    {{- end }}
+    port: {{ .servicePort }}
     {{- if eq $external.type "NodePort" }}
-    nodePort: {{ add $external.firstNodePort .nodeId }}
+    nodePort: {{ .nodePort }}
     {{- end }}
 {{- end }}

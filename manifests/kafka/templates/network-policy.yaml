@@ -1,6 +1,6 @@
 {{- /* Probes of the kubelet are always allowed. The orders port listens on loopback only. */ -}}
 {{- if .Values.networkPolicy.enabled }}
-{{- $agentPort := dig "agent" "port" 9640 .Values.settings }}
+{{- $agentPort := (.Values.settings.agent).port | default 9640 }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -19,7 +19,7 @@ spec:
   podSelector:
     matchLabels:
       {{- include "kraftlet.kafka.selectorLabels" . | nindent 6 }}
-  policyTypes: [Ingress]
+  policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
   - ports:
     {{- range include "kraftlet.kafka.clientPorts" . | fromJsonArray }}
@@ -52,5 +52,31 @@ spec:
     {{- end }}
   {{- with .Values.networkPolicy.extraIngress }}
   {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- if .Values.networkPolicy.egress }}
+  egress:
+  # DNS. Policies apply to the port of the pods, which is 5353 in OpenShift.
+  - ports: [{port: 53, protocol: UDP}, {port: 53}, {port: 5353, protocol: UDP}, {port: 5353}]
+  - to:
+    - podSelector:
+        matchLabels:
+          {{- include "kraftlet.kafka.selectorLabels" . | nindent 10 }}
+  # The signer.
+  - to:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: kraftlet-system
+    ports:
+    - port: 9643
+  {{- with dig "apiServerPorts" (list 443 6443 8443 16443) .Values.networkPolicy }}
+  # The API server, which no selector matches.
+  - ports:
+    {{- range . }}
+    - port: {{ . }}
+    {{- end }}
+  {{- end }}
+  {{- with .Values.networkPolicy.extraEgress }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   {{- end }}
 {{- end }}

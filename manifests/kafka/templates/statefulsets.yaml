@@ -1,4 +1,4 @@
-{{- /* A StatefulSet for each pool. The webhook adds kraftlet's containers, Kafka's command and the probes to its pods. */ -}}
+{{- /* A StatefulSet for each pool. The webhook adds kraftlet's containers, Kafka's command and the preStop hook to its pods. */ -}}
 {{- $name := include "kraftlet.kafka.fullname" . }}
 {{- $settings := include "kraftlet.kafka.settings" . | fromJson }}
 {{- $profile := include "kraftlet.kafka.imageProfile" . }}
@@ -8,6 +8,7 @@
 {{- end }}
 {{- range $index, $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
 {{- $jmxOption := include "kraftlet.kafka.jmxOption" (dict "root" $ "pool" $pool) }}
+{{- $revision := include "kraftlet.kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) }}
 {{- $ownVariables := list }}
 {{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
 ---
@@ -41,20 +42,12 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kraftlet.kafka.selectorLabels" $ | nindent 8 }}
-        app.kubernetes.io/instance: {{ $.Release.Name | quote }}
-        pool: {{ .statefulSet | quote }}
-        {{- range .roles }}
-        {{ . }}: "true"
-        {{- end }}
-        {{- with mergeOverwrite (.commonLabels | default dict) .podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "kraftlet.kafka.podLabels" (dict "root" $ "pool" $pool) | nindent 8 }}
       annotations:
         kraftlet.dev/inject: "true"
         kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
         kraftlet.dev/image-profile: {{ $profile }}
-        kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) | quote }}
+        kraftlet.dev/settings-revision: {{ $revision | quote }}
         {{- with $secrets }}
         kraftlet.dev/secrets: {{ join "," . | quote }}
         {{- end }}
@@ -86,6 +79,20 @@ spec:
           {{- toYaml .resources | nindent 10 }}
         securityContext:
           {{- mergeOverwrite (include "kraftlet.kafka.securityContext" . | fromYaml) (omit .securityContext "enabled") | toYaml | nindent 10 }}
+        {{- if not (include "kraftlet.kafka.defersProbe" (dict "namespace" $.Release.Namespace "name" .statefulSet "revision" $revision)) }}
+        # The sidecar serves it. Policies that require a probe check the StatefulSet too.
+        readinessProbe:
+          httpGet:
+            path: /readyz
+            port: {{ dig "agent" "port" 9640 $settings }}
+          periodSeconds: 5
+          timeoutSeconds: 2
+          failureThreshold: 3
+        {{- end }}
+        {{- with $.Values.livenessProbe }}
+        livenessProbe:
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
         {{- if $.Values.metrics.jmx }}
         ports:
         - name: jmx-metrics

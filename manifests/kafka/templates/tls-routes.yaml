@@ -1,23 +1,12 @@
 {{- /* A gateway in the mode Passthrough selects the broker by the name in the handshake. */ -}}
 {{- if .Values.external.parentRefs }}
-{{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
-{{- $host := $listener.advertisedHost | default .Values.settings.host }}
-{{- $revisions := include "kraftlet.kafka.revisions" . }}
-{{- range include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
+{{- range include "kraftlet.kafka.externalAddresses" . | fromJsonArray }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:
-  name: {{ .pod }}
-  namespace: {{ $.Release.Namespace | quote }}
-  labels:
-    {{- include "kraftlet.kafka.labels" $ | nindent 4 }}
-    pool: {{ .statefulSet | quote }}
-  annotations:
-    kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" $ | quote }}
-    kraftlet.dev/settings-revision: {{ $revisions | quote }}
-    kraftlet.dev/serves: pod/{{ .pod }}
-    {{- include "kraftlet.kafka.annotations" (list $) | nindent 4 }}
+  name: {{ .name }}
+  {{- include "kraftlet.kafka.externalMetadata" (dict "root" $ "address" .) | nindent 2 }}
 spec:
   # The API server adds each group, kind and weight, and Argo CD would show that as a difference.
   parentRefs:
@@ -27,13 +16,13 @@ spec:
   {{- list $parent | toYaml | nindent 2 }}
   {{- end }}
   hostnames:
-  - {{ include "kraftlet.kafka.expand" (dict "text" $host "broker" .) | quote }}
+  - {{ .host | quote }}
   rules:
   - backendRefs:
     - group: ""
       kind: Service
-      name: {{ .pod }}-external
-      port: {{ $listener.port }}
+      name: {{ .name }}-external
+      port: {{ .servicePort }}
       weight: 1
 {{- end }}
 {{- end }}

@@ -25,13 +25,6 @@
   {{- end }}
 {{- end }}
 
-{{- with .Values.serviceAccount }}
-  {{- if eq (toString .create) "false" }}
-    {{- if not .name }}{{ fail "serviceAccount.create is false; want serviceAccount.name of an existing one" }}{{ end }}
-    {{- if .annotations }}{{ fail "serviceAccount.annotations has no effect, because serviceAccount.create is false" }}{{ end }}
-  {{- end }}
-{{- end }}
-
-{{- if and (.Values.metrics.podMonitor).enabled (not .Values.metrics.jmx) }}
-  {{- fail "metrics.podMonitor has no effect without metrics.jmx; the chart kraftlet has one for the agents" }}
+{{- if and (eq (toString (.Values.serviceAccount).create) "false") (not .Values.serviceAccount.name) }}
+  {{- fail "serviceAccount.create is false; want serviceAccount.name of an existing one" }}
 {{- end }}

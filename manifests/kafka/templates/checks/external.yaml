@@ -1,61 +1,55 @@
+{{- /* What may work behind a proxy, or with another DNS, is a warning in _unused-external.tpl. */ -}}
 {{- $external := .Values.external }}
-{{- $type := $external.type }}
-{{- $brokers := include "kraftlet.kafka.externalBrokers" . | fromJsonArray }}
+{{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
+{{- $proxy := include "kraftlet.kafka.externalProxy" . }}
 
-{{- range list "loadBalancerClass" "loadBalancerSourceRanges" }}
-  {{- if and (get $external .) (ne $type "LoadBalancer") }}
-    {{- fail (printf "external.%s has no effect with external.type %s; want LoadBalancer" . $type) }}
-  {{- end }}
+{{- if and $external.listener (not $listener) }}
+  {{- fail (printf "external.listener is %s; want a listener for clients in settings.listeners or extraListeners" $external.listener) }}
 {{- end }}
-{{- if and $external.parentRefs (ne $type "ClusterIP") }}
-  {{- fail (printf "external.parentRefs is for a gateway, and external.type is %s; want ClusterIP" $type) }}
+{{- if and $listener $external.loadBalancerSourceRanges (ne $external.type "LoadBalancer") }}
+  {{- fail (printf "external.loadBalancerSourceRanges keeps no client out with external.type %s; want LoadBalancer, or networkPolicy.clients" $external.type) }}
 {{- end }}
-{{- if and $external.externalTrafficPolicy (eq $type "ClusterIP") }}
-  {{- fail "external.externalTrafficPolicy has no effect with external.type ClusterIP" }}
+{{- if and $listener (has $proxy (list "external.ingress" "external.route")) (not (include "kraftlet.kafka.externalCertificate" .)) }}
+  {{- fail (printf "listener %s has the securityProtocol %s; want SSL or SASL_SSL, because %s selects the broker by the name in the TLS handshake" $listener.name $listener.securityProtocol $proxy) }}
 {{- end }}
 
-{{- with $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
-  {{- $port := toString (.advertisedPort | default .port) | nospace }}
-  {{- $first := int $external.firstNodePort }}
-  {{- if and (eq $type "NodePort") (not (has $port (list (printf "{%d+nodeId}" $first) (printf "{nodeId+%d}" $first)))) }}
-    {{- fail (printf "listener %s advertises the port %s; want advertisedPort: \"{%d+nodeId}\" for the node ports of external.type and external.firstNodePort" .name $port $first) }}
+{{- $taken := list }}
+{{- $nodePorts := list }}
+{{- range include "kraftlet.kafka.externalAddresses" . | fromJsonArray }}
+  {{- if gt (len .name) 54 }}
+    {{- fail (printf "the Service %s-external has more than 63 characters; want a shorter name for the release or the pool" .name) }}
   {{- end }}
-  {{- if and (eq $type "LoadBalancer") (not (regexMatch "^[0-9]+$" $port)) }}
-    {{- fail (printf "listener %s advertises the port %s; with external.type LoadBalancer, want one number as advertisedPort, or none" .name $port) }}
+  {{- if or (lt (int .port) 1) (gt (int .port) 65535) }}
+    {{- fail (printf "listener %s has the advertisedPort %v; want 1 to 65535, or a sum such as \"{30100+nodeId}\"" $listener.name $listener.advertisedPort) }}
+  {{- end }}
+  {{- if and $proxy (regexMatch `[{:]|^[0-9.]+$` .host) }}
+    {{- fail (printf "%s cannot route the host %s; want DNS names, and an advertisedHost such as \"{pod}.kafka.example.com\"" $proxy .host) }}
   {{- end }}
 
-  {{- $host := .advertisedHost | default $.Values.settings.host | default ".svc" }}
-  {{- if regexMatch `\.svc($|\.\{clusterDomain\}|\.cluster\.local)|\{podIp\}` $host }}
-    {{- fail (printf "external.listener %s advertises an address inside Kubernetes; want an advertisedHost that its clients can resolve" .name) }}
+  {{- $address := empty $proxy | ternary (print .host ":" .port) .host }}
+  {{- if and (has $address $taken) (not (contains "{" $address)) }}
+    {{- if .pool }}
+      {{- $ofPort := and (not $proxy) (printf ", or advertisedPort: \"{%d+nodeId}\"" (int $external.firstNodePort)) | default "" }}
+      {{- fail (printf "two brokers would advertise %s on external.listener %s; want {pod} in its advertisedHost%s" $address $listener.name $ofPort) }}
+    {{- else if or $proxy (eq $external.type "LoadBalancer") }}
+      {{- fail (printf "external.bootstrap.host gives %s, which is the address of a broker; want a name of its own" $address) }}
+    {{- end }}
   {{- end }}
-  {{- $isSelectedByHost := or $external.parentRefs (not (contains "{" $port)) }}
-  {{- $hosts := list }}
-  {{- range $brokers }}
-    {{- $ownHost := include "kraftlet.kafka.expand" (dict "text" $host "broker" .) }}
-    {{- if and $external.parentRefs (contains "{" $ownHost) }}
-      {{- fail (printf "the chart cannot compute the host %s for external.parentRefs; want an advertisedHost with {pod} or {nodeId}" $ownHost) }}
-    {{- end }}
-    {{- if and $isSelectedByHost (has $ownHost $hosts) (not (contains "{" $ownHost)) }}
-      {{- fail (printf "two brokers would advertise %s on external.listener %s; want {pod} in its advertisedHost" $ownHost $listener.name) }}
-    {{- end }}
-    {{- $hosts = append $hosts $ownHost }}
+  {{- $taken = append $taken $address }}
 
-    {{- if gt (len .pod) 54 }}
-      {{- fail (printf "the Service %s-external has more than 63 characters; want a shorter name for the release or the pool" .pod) }}
-    {{- end }}
+  {{- if eq $external.type "NodePort" }}
     {{- /* A first port above the usual range shows that this Kubernetes has another one. */}}
-    {{- $last := $external.lastNodePort | default (gt $first 32767 | ternary 65535 32767) | int }}
-    {{- if and (eq $type "NodePort") (gt (add $first .nodeId) $last) }}
-      {{- fail (printf "%s would get the node port %d, above external.lastNodePort %d; want lower nodeIds or a lower external.firstNodePort" .pod (add $first .nodeId) $last) }}
+    {{- $last := $external.lastNodePort | default (gt (int $external.firstNodePort) 32767 | ternary 65535 32767) | int }}
+    {{- $port := int .nodePort }}
+    {{- if and .pool (gt $port $last) }}
+      {{- fail (printf "%s would get the node port %d, above external.lastNodePort %d; want lower nodeIds or a lower external.firstNodePort" .name $port $last) }}
     {{- end }}
-  {{- end }}
-  {{- if and $external.parentRefs (contains "PLAINTEXT" (.securityProtocol | default "")) }}
-    {{- fail (printf "listener %s has the securityProtocol %s; want TLS, by which the gateway of external.parentRefs selects the broker" .name .securityProtocol) }}
-  {{- end }}
-{{- else }}
-  {{- if $external.listener }}
-    {{- fail (printf "external.listener is %s; want a listener for clients in settings.listeners or extraListeners" $external.listener) }}
-  {{- else if or (ne $type "NodePort") $external.annotations $external.externalTrafficPolicy }}
-    {{- fail "external has no effect without external.listener" }}
+    {{- if not .pool }}
+      {{- $isBelowRange := and (not $external.bootstrap.nodePort) (lt $port 30000) (ge (first $nodePorts | int) 30000) }}
+      {{- if or $isBelowRange (gt $port $last) (has $port $nodePorts) }}
+        {{- fail (printf "the bootstrap address would get the node port %d, which is out of range or belongs to a broker; want a free one in external.bootstrap.nodePort" $port) }}
+      {{- end }}
+    {{- end }}
+    {{- $nodePorts = append $nodePorts $port }}
   {{- end }}
 {{- end }}

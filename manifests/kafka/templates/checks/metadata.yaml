@@ -14,6 +14,9 @@
 {{- include "kraftlet.kafka.refuseKeys" (dict "value" "commonAnnotations" "map" .Values.commonAnnotations "keys" $ofObjects) }}
 {{- include "kraftlet.kafka.refuseKeys" (dict "value" "settingsAnnotations" "map" .Values.settingsAnnotations "keys" $ofObjects) }}
 {{- include "kraftlet.kafka.refuseKeys" (dict "value" "external.annotations" "map" .Values.external.annotations "keys" $ofObjects) }}
+{{- range $key, $value := pick .Values.external "bootstrap" "ingress" "route" }}
+  {{- include "kraftlet.kafka.refuseKeys" (dict "value" (printf "external.%s.annotations" $key) "map" .annotations "keys" $ofObjects) }}
+{{- end }}
 
 {{- $ofPods := list "kraftlet.dev/inject" "kraftlet.dev/cluster" "kraftlet.dev/settings-revision" "kraftlet.dev/image-profile" "kraftlet.dev/resources" }}
 {{- range (include "kraftlet.kafka.settings" . | fromJson).certificates }}

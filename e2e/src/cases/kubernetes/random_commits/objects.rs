@@ -16,7 +16,7 @@ pub(super) struct ReleaseObjects(pub BTreeMap<String, Value>);
 pub(super) const SETTINGS: &str = "ConfigMap/events";
 
 pub(super) const RESOURCES: &str = "configmaps,statefulsets,services,networkpolicies,poddisruptionbudgets,serviceaccounts,\
-                                    roles,rolebindings,podmonitors,tlsroutes";
+                                    roles,rolebindings,podmonitors,tlsroutes,ingresses,routes";
 
 impl ReleaseObjects {
     pub(super) fn stored(kafka: &KafkaPods<'_>) -> Result<Self> {

@@ -71,12 +71,12 @@ impl Attempt<'_> {
         let key = if now["type"] == "ClusterIP" { "targetPort" } else { "port" };
         let is_kept = [key, "targetPort", "nodePort"].iter().all(|key| contains(&now["ports"][0][key], &before[key]));
         ensure!(is_kept && self.selects(&external, labels), "{external} has lost the port {before}");
-        let route = format!("TLSRoute/{pod}");
-        let keeps_routes = self.rendered.0.keys().any(|key| key.starts_with("TLSRoute/"));
-        ensure!(
-            !keeps_routes || self.before.get(&route).is_null() || !self.now.get(&route).is_null(),
-            "{route} is gone"
-        );
+        for kind in ["TLSRoute/", "Ingress/", "Route/"] {
+            let route = format!("{kind}{pod}");
+            let keeps_routes = self.rendered.0.keys().any(|key| key.starts_with(kind));
+            let is_gone = !self.before.get(&route).is_null() && self.now.get(&route).is_null();
+            ensure!(!keeps_routes || !is_gone, "{route} is gone");
+        }
         Ok(())
     }
 

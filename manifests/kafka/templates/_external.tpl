@@ -1,0 +1,124 @@
+{{- /* What the templates for clients outside Kubernetes derive from the values. */ -}}
+
+{{- /* The listener that external.listener names. It is empty if there is none. */ -}}
+{{- define "kraftlet.kafka.externalListener" }}
+  {{- $wanted := include "kraftlet.kafka.portName" (.Values.external.listener | default "") }}
+  {{- $found := dict }}
+  {{- range include "kraftlet.kafka.listeners" . | fromJsonArray }}
+    {{- if and (eq (include "kraftlet.kafka.portName" .name) $wanted) (has "clients" .for) }}{{ $found = . }}{{ end }}
+  {{- end }}
+  {{- toJson $found }}
+{{- end }}
+
+{{- /* The name of that listener's certificate. It is empty without TLS. */ -}}
+{{- define "kraftlet.kafka.externalCertificate" }}
+  {{- with include "kraftlet.kafka.externalListener" . | fromJson }}
+    {{- if contains "SSL" (.securityProtocol | default "SSL") }}{{ .certificate | default "node" }}{{ end }}
+  {{- end }}
+{{- end }}
+
+{{- /* The value that asks for a proxy which selects the broker by the name in the TLS handshake. It is empty if there is none. */ -}}
+{{- define "kraftlet.kafka.externalProxy" }}
+  {{- if (.Values.external.ingress).enabled }}external.ingress
+  {{- else if (.Values.external.route).enabled }}external.route
+  {{- else if .Values.external.parentRefs }}external.parentRefs
+  {{- end }}
+{{- end }}
+
+{{- /* The addresses outside Kubernetes: one for each broker, and the bootstrap address, which has no `pool`. */ -}}
+{{- define "kraftlet.kafka.externalAddresses" }}
+  {{- $external := .Values.external }}
+  {{- $addresses := list }}
+  {{- with $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
+    {{- $host := .advertisedHost | default $.Values.settings.host | default "{pod}.{service}.{namespace}.svc.{clusterDomain}" }}
+    {{- $port := toString (.advertisedPort | default .port) | nospace }}
+    {{- range include "kraftlet.kafka.externalBrokers" $ | fromJsonArray }}
+      {{- $address := dict "name" .pod "pool" .statefulSet "variables" . "nodePort" (add $external.firstNodePort .nodeId) }}
+      {{- $_ := set $address "host" (include "kraftlet.kafka.expand" (dict "text" $host "broker" .)) }}
+      {{- $_ := set $address "port" (include "kraftlet.kafka.expand" (dict "text" $port "broker" .) | atoi) }}
+      {{- $addresses = append $addresses $address }}
+    {{- end }}
+
+    {{- with ($external.bootstrap).host }}
+      {{- $name := include "kraftlet.kafka.fullname" $ }}
+      {{- $address := dict "name" (print $name "-bootstrap") "host" . "port" (atoi $port | default $listener.port) }}
+      {{- $_ := set $address "variables" (dict "name" $name "namespace" $.Release.Namespace) }}
+      {{- $_ := set $address "nodePort" ($external.bootstrap.nodePort | default (sub $external.firstNodePort 1)) }}
+      {{- $addresses = append $addresses $address }}
+    {{- end }}
+
+    {{- $revisions := include "kraftlet.kafka.revisions" $ }}
+    {{- range $addresses }}
+      {{- $_ := set . "servicePort" (eq $external.type "LoadBalancer" | ternary .port $listener.port) }}
+      {{- $_ := set . "revisions" $revisions }}
+    {{- end }}
+  {{- end }}
+  {{- toJson $addresses }}
+{{- end }}
+
+{{- /* The metadata of an object of .address, without its name. The bootstrap address gets those of .annotations that are the same
+for all brokers, such as the one for an internal load balancer. */ -}}
+{{- define "kraftlet.kafka.externalMetadata" }}
+  {{- $annotations := dict }}
+  {{- range $key, $text := .annotations }}
+    {{- if or $.address.pool (not (regexMatch `\{[-+* \w]*(pod|statefulSet|ordinal|nodeId)` $text)) }}
+      {{- $_ := set $annotations $key (include "kraftlet.kafka.expand" (dict "text" $text "broker" $.address.variables)) }}
+    {{- end }}
+  {{- end }}
+  {{- $ofBootstrap := and (not .address.pool) .root.Values.external.bootstrap.annotations -}}
+namespace: {{ .root.Release.Namespace | quote }}
+labels:
+  {{- include "kraftlet.kafka.labels" .root | nindent 2 }}
+  {{- with .address.pool }}
+  pool: {{ quote . }}
+  {{- end }}
+annotations:
+  kraftlet.dev/cluster: {{ include "kraftlet.kafka.configMap" .root | quote }}
+  kraftlet.dev/settings-revision: {{ .address.revisions | quote }}
+  {{- if .address.pool }}
+  # If the broker is removed, the webhook keeps this until the broker is drained.
+  kraftlet.dev/serves: pod/{{ .address.name }}
+  {{- end }}
+  {{- include "kraftlet.kafka.annotations" (list .root $annotations $ofBootstrap) | nindent 2 }}
+{{- end }}
+
+{{- /* The brokers that get an external Service. The keys of each are variables of the settings' templates. */ -}}
+{{- define "kraftlet.kafka.externalBrokers" }}
+  {{- $brokers := list }}
+  {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
+    {{- if and $.Values.external.listener (has "broker" .roles) }}
+      {{- range $ordinal := until (int .replicas) }}
+        {{- $pod := print $pool.statefulSet "-" $ordinal }}
+        {{- $nodeId := add (dig "nodeIds" "first" 0 $pool) $ordinal | toString }}
+        {{- $broker := dict "pod" $pod "statefulSet" $pool.statefulSet "ordinal" (toString $ordinal) "nodeId" $nodeId }}
+        {{- $brokers = append $brokers (merge $broker (dict "name" (include "kraftlet.kafka.fullname" $) "namespace" $.Release.Namespace)) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- toJson $brokers }}
+{{- end }}
+
+{{- /* .text, in which the variables of .broker are replaced and sums are calculated. Other braces, as those of JSON, remain. */ -}}
+{{- define "kraftlet.kafka.expand" }}
+  {{- $text := .text }}
+  {{- range $variable, $value := .broker }}{{ $text = regexReplaceAllLiteral (printf `\{ *%s *\}` $variable) $text $value }}{{ end }}
+  {{- $factor := ` *([0-9]+|ordinal|nodeId) *` }}
+  {{- range regexFindAll (printf `\{ *[-+]?%s([-+*]%s)*\}` $factor $factor) $text -1 }}
+    {{- if regexMatch "ordinal|nodeId" . }}
+      {{- $sum := trimAll "{}" . | nospace | replace "ordinal" $.broker.ordinal | replace "nodeId" $.broker.nodeId }}
+      {{- $text = replace . (include "kraftlet.kafka.calculate" $sum) $text }}
+    {{- end }}
+  {{- end }}
+  {{- $text }}
+{{- end }}
+
+{{- /* The value of a sum of products, such as 41+2*10-1. */ -}}
+{{- define "kraftlet.kafka.calculate" }}
+  {{- $sum := 0 }}
+  {{- range replace "-" "+-" . | splitList "+" | compact }}
+    {{- $product := 1 }}
+    {{- range splitList "*" . }}{{ $product = mul $product (atoi .) }}{{ end }}
+    {{- $sum = add $sum $product }}
+  {{- end }}
+  {{- $sum }}
+{{- end }}

@@ -1,0 +1,82 @@
+{{- /* The lines of kraftlet.kafka.unusedValues about the value `external`. */ -}}
+{{- define "kraftlet.kafka.unusedExternal" }}
+  {{- with .Values.external }}
+    {{- $bootstrap := .bootstrap | default dict }}
+    {{- if .listener }}
+      {{- include "kraftlet.kafka.unreachableAddresses" $ }}
+    {{- else if or (ne .type "NodePort") .annotations .externalTrafficPolicy .loadBalancerSourceRanges $bootstrap.host (include "kraftlet.kafka.externalProxy" $) }}
+external, without external.listener
+    {{- end }}
+    {{- if and (or (ne (int .firstNodePort) 30100) .lastNodePort $bootstrap.nodePort) (not (and .listener (eq .type "NodePort"))) }}
+external.firstNodePort, external.lastNodePort and external.bootstrap.nodePort, without node ports
+    {{- end }}
+    {{- if and .loadBalancerClass (ne .type "LoadBalancer") }}
+external.loadBalancerClass, with external.type {{ .type }}
+    {{- end }}
+    {{- if and .externalTrafficPolicy (eq .type "ClusterIP") }}
+external.externalTrafficPolicy, with external.type ClusterIP
+    {{- end }}
+    {{- if and (or $bootstrap.nodePort $bootstrap.annotations) (not $bootstrap.host) }}
+external.bootstrap, without external.bootstrap.host
+    {{- end }}
+    {{- range $key, $proxy := pick . "ingress" "route" }}
+      {{- if and (or .className .annotations) (not .enabled) }}
+external.{{ $key }}, without external.{{ $key }}.enabled
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- with $broker := include "kraftlet.kafka.externalBrokers" . | fromJsonArray | first }}
+    {{- range $key, $text := $.Values.external.annotations }}
+      {{- with include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker) | regexFind `\{[-+*/% \w]*[A-Za-z][-+*/% \w]*\}` }}
+{{ . }} in external.annotations.{{ $key }}, which stays as it is; want {pod}, {ordinal}, {nodeId}, or a sum such as {41+ordinal}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* The advertised addresses that lead to the Services only with a proxy or a DNS that the chart does not know. */ -}}
+{{- define "kraftlet.kafka.unreachableAddresses" }}
+  {{- $external := .Values.external }}
+  {{- $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
+  {{- $proxy := include "kraftlet.kafka.externalProxy" . }}
+  {{- $mapped := dict }}
+  {{- $internal := dict }}
+  {{- range include "kraftlet.kafka.externalAddresses" . | fromJsonArray | reverse }}
+    {{- if and .pool (ne .port .nodePort) }}{{ $mapped = . }}{{ end }}
+    {{- if regexMatch `\.svc($|\.\{clusterDomain\}|\.cluster\.local)|\{podIp\}` .host }}{{ $internal = . }}{{ end }}
+  {{- end }}
+  {{- if $internal }}
+external.listener, unless its clients can reach {{ $internal.host }}, an address inside Kubernetes; want an advertisedHost in listener {{ $listener.name }}
+  {{- end }}
+  {{- if and $proxy (ne $external.type "ClusterIP") }}
+external.type {{ $external.type }}, for the clients of {{ $proxy }}, and it opens a second way to the brokers; want ClusterIP
+  {{- else if and $mapped (eq $external.type "NodePort") }}
+external.firstNodePort, unless a proxy maps the advertised port {{ $mapped.port }} of {{ $mapped.name }} to its node port {{ $mapped.nodePort }}; without one, want advertisedPort: "{ {{- int $external.firstNodePort }}+nodeId}"
+  {{- end }}
+  {{- if and (has $proxy (list "external.ingress" "external.route")) (not $listener.advertisedPort) (ne (int $listener.port) 443) }}
+{{ $proxy }}, unless its controller listens on port {{ $listener.port }}; want advertisedPort: 443 in listener {{ $listener.name }}
+  {{- end }}
+  {{- if and $external.parentRefs (not (include "kraftlet.kafka.externalCertificate" .)) }}
+external.parentRefs, unless the gateway terminates TLS, because listener {{ $listener.name }} has the securityProtocol {{ $listener.securityProtocol }}
+  {{- end }}
+{{- end }}
+
+{{- /* The selectors of a NetworkPolicy match only pods. */ -}}
+{{- define "kraftlet.kafka.closedExternalPort" }}
+  {{- $port := int (include "kraftlet.kafka.externalListener" . | fromJson).port }}
+  {{- $isOpen := false }}
+  {{- range append (.Values.networkPolicy.extraIngress | default list) (dict "from" .Values.networkPolicy.clients) }}
+    {{- $hasPort := empty .ports }}
+    {{- range .ports }}
+      {{- if or (not .port) (and (le (int .port) $port) (le $port (int (.endPort | default .port)))) }}{{ $hasPort = true }}{{ end }}
+    {{- end }}
+    {{- $hasAddresses := empty .from }}
+    {{- range .from }}
+      {{- if .ipBlock }}{{ $hasAddresses = true }}{{ end }}
+    {{- end }}
+    {{- if and $hasPort $hasAddresses }}{{ $isOpen = true }}{{ end }}
+  {{- end }}
+  {{- if not $isOpen }}
+external.listener, for clients outside Kubernetes, because networkPolicy.clients admits only pods to port {{ $port }}; add an ipBlock there
+  {{- end }}
+{{- end }}

@@ -1,0 +1,30 @@
+{{- /* An Ingress has no field for TLS passthrough, so each controller has an annotation for it. */ -}}
+{{- if (.Values.external.ingress).enabled }}
+{{- $passthrough := dict "nginx.ingress.kubernetes.io/ssl-passthrough" "true" "ingress.kubernetes.io/ssl-passthrough" "true" }}
+{{- $annotations := mergeOverwrite $passthrough (.Values.external.ingress.annotations | default dict) }}
+{{- range include "kraftlet.kafka.externalAddresses" . | fromJsonArray }}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: {{ .name }}
+  {{- include "kraftlet.kafka.externalMetadata" (dict "root" $ "address" . "annotations" $annotations) | nindent 2 }}
+spec:
+  {{- with $.Values.external.ingress.className }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  tls:
+  - hosts: [{{ .host | quote }}]
+  rules:
+  - host: {{ .host | quote }}
+    http:
+      paths:
+      - path: /
+        pathType: Prefix
+        backend:
+          service:
+            name: {{ .name }}-external
+            port:
+              number: {{ .servicePort }}
+{{- end }}
+{{- end }}
