@@ -99,6 +99,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
         before_installation(USUAL, "guides/gateway", COMBINED_PODS, guides::gateway::run)
             .needs([GO, Prerequisite::Conda(guides::gateway::TRAEFIK)])
             .needs_programs(&[apt::KCAT]),
+        before_installation(USUAL, "guides/from-strimzi", COMBINED_PODS, guides::migration::from_strimzi)
+            .needs([Prerequisite::Conda(guides::gateway::TRAEFIK)])
+            .needs_programs(&[apt::KCAT]),
+        before_installation(USUAL, "guides/from-bitnami", COMBINED_PODS, guides::migration::from_bitnami)
+            .needs(WORKERS)
+            .needs_programs(&[apt::KCAT]),
         before_installation(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),

@@ -26,7 +26,6 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Consumes through Traefik, which follows the routes. Only Traefik listens on the node's address.
 fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    let node = &kafka.cluster.node;
     let folder = repository().join("e2e/kubernetes");
     // cert-manager depends on this module, so its go.sum has the checksum.
     let mut download = Command::new("go");
@@ -42,14 +41,20 @@ fn use_gateway(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let (routes, check) = split_page("how-to/other-clients.md#One gateway", "resolve to the Gateway")?;
     reader.follow_text(&routes)?;
 
-    let program = TRAEFIK.find(&kafka.context.testbed.cache).context("Traefik is not installed")?.join("bin/traefik");
-    let mut traefik = node.in_network(&program);
-    traefik.arg(format!("--entryPoints.kafka.address={NODE_IP}:443"));
-    traefik.args(["--providers.kubernetesGateway", "--global.checkNewVersion=false", "--log.level=INFO"]);
-    traefik.env("KUBECONFIG", node.kubeconfig("admin"));
-    let _gateway = ChildProcess::start("gateway", &mut traefik, &kafka.context.folder.join("gateway.log"))?;
+    let _gateway = start_traefik(kafka, "--providers.kubernetesGateway")?;
     for pod in &kafka.pods {
         writeln!(append_to(&reader.folder.join("hosts"))?, "{NODE_IP} {pod}.kafka.example.com")?;
     }
     reader.follow_text(&check)
+}
+
+/// Starts Traefik on port 443 of the node. `provider` is the flag for the objects that it follows.
+pub(super) fn start_traefik(kafka: &KafkaPods<'_>, provider: &str) -> Result<ChildProcess> {
+    let node = &kafka.cluster.node;
+    let program = TRAEFIK.find(&kafka.context.testbed.cache).context("Traefik is not installed")?.join("bin/traefik");
+    let mut traefik = node.in_network(&program);
+    traefik.arg(format!("--entryPoints.kafka.address={NODE_IP}:443"));
+    traefik.args([provider, "--global.checkNewVersion=false", "--log.level=INFO"]);
+    traefik.env("KUBECONFIG", node.kubeconfig("admin"));
+    ChildProcess::start("gateway", &mut traefik, &kafka.context.folder.join("gateway.log"))
 }

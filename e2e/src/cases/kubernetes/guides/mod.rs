@@ -3,6 +3,7 @@
 pub(super) mod clients;
 pub(super) mod cas;
 pub(super) mod gateway;
+pub(super) mod migration;
 pub(super) mod sources;
 
 use anyhow::Result;
