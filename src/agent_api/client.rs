@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::time::Duration;
 use std::{fmt, io};
 
 use http_body_util::Full;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use crate::agent_api::agent_target::AgentTarget;
@@ -32,6 +33,7 @@ use crate::health::{
 };
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
+use crate::quorum::StopDecision;
 use crate::quorum::{PeerShutdownPhase, REMEDIES};
 use crate::state::{LogEnds, MAX_LOG_ENDS_BYTES, RevocationList};
 
@@ -80,6 +82,10 @@ const MAX_REMOVAL_BYTES: usize = 4096;
 
 /// About ten messages, each also under its deprecated key, and the brokers of a rack.
 const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
+
+/// An agent needs 3 s to find a follower that copies nothing, and 13 s for a single partition.
+const MAX_PENDING_TIME: Duration = Duration::from_secs(15);
+const PENDING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The report of a stop, and the voters.
 const MAX_PEER_BYTES: usize = 2 * MAX_STOP_REPORT_BYTES;
@@ -204,15 +210,19 @@ pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(
     }
 }
 
-/// Queries at the read port of an agent whether its node can be stopped safely. The inner error is the reason why not.
-pub async fn check_safe_to_stop(
-    target: &AgentTarget,
-    deadline: Instant,
-) -> Result<Result<(), BoundedText>, AgentError> {
-    fetch_verdict(target, AgentRequest::get(Probe::SafeToStop.path()), health::parse_stop, deadline).await
+/// As [`fetch_stop_report`], but asks again for some seconds while the agent is still checking its peers.
+pub async fn wait_for_stop_report(target: &AgentTarget, request_timeout: Duration) -> Result<StopReport, AgentError> {
+    let deadline = Instant::now() + MAX_PENDING_TIME;
+    loop {
+        let report = fetch_stop_report(target, Instant::now() + request_timeout).await?;
+        if !report.stop.as_ref().is_some_and(StopDecision::is_pending) || Instant::now() >= deadline {
+            return Ok(report);
+        }
+        sleep(PENDING_INTERVAL).await;
+    }
 }
 
-/// The same with the details, for the webhook.
+/// Queries at the read port of an agent whether its node can be stopped safely.
 pub async fn fetch_stop_report(target: &AgentTarget, deadline: Instant) -> Result<StopReport, AgentError> {
     let request = AgentRequest { max_bytes: MAX_STOP_REPORT_BYTES, ..AgentRequest::get(Probe::SafeToStop.path()) };
     fetch_verdict(target, request, health::parse_stop_report, deadline).await

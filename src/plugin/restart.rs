@@ -355,7 +355,7 @@ impl RollingRestart<'_> {
     /// Queries the pod's agent, which observes the quorum, the partitions and the other agents. Returns the warnings.
     async fn check_may_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
         let address = self.session.status_port(pod).address;
-        let report = agent_api::fetch_stop_report(&address, Instant::now() + RESPONSE_TIMEOUT).await;
+        let report = agent_api::wait_for_stop_report(&address, RESPONSE_TIMEOUT).await;
         let report = report.map_err(|error| StopRefusal::NotYet(error_chain(&error)))?;
         let warnings = report.stop.map(|stop| outage_warnings(&stop.notes)).unwrap_or_default();
         if report.safe {

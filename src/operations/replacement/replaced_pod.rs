@@ -226,9 +226,9 @@ impl ReplacedPod<'_> {
 
     async fn stop_blocker(&self, pod: &ClusterPod) -> Option<String> {
         let agent = self.session.status_port(pod).address;
-        match agent_api::check_safe_to_stop(&agent, Instant::now() + RESPONSE_TIMEOUT).await {
-            Ok(Ok(())) => {}
-            Ok(Err(blocker)) => return Some(blocker.to_string()),
+        match agent_api::wait_for_stop_report(&agent, RESPONSE_TIMEOUT).await {
+            Ok(report) if report.safe => {}
+            Ok(report) => return Some(report.message.to_string()),
             Err(error) => return Some(error_chain(&error)),
         }
         match session::find_obstacle(&self.session.api, pod).await {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::diagnosis::{DoctorFinding, DoctorSeverity};
 use crate::doctor::AgentReport;
@@ -19,9 +19,6 @@ use crate::{agent_api, doctor, program};
 /// An agent waits for less than two seconds for its peers.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// An agent needs about 3 s to find a replica that stands still, and longer beside busy brokers.
-const MAX_CHECK_TIME: Duration = Duration::from_secs(10);
-
 /// On a busy machine a single connection times out now and then.
 const RECHECK_DELAY: Duration = Duration::from_secs(2);
 
@@ -34,16 +31,9 @@ pub(super) async fn query_agents<'a>(
     pods: impl Iterator<Item = &'a ClusterPod>,
 ) -> Vec<AgentReport> {
     let queries = pods.map(|pod| session.status_port(pod)).map(|agent| async move {
-        let deadline = Instant::now() + MAX_CHECK_TIME;
-        loop {
-            // This request makes the agent connect to its peers now. Its status has the result, or the error.
-            let verdict = agent_api::fetch_stop_report(&agent.address, Instant::now() + REFRESH_TIMEOUT).await;
-            let is_pending = verdict.ok().and_then(|verdict| verdict.stop).is_some_and(|stop| stop.is_pending());
-            if !is_pending || Instant::now() >= deadline {
-                return doctor::query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT).await;
-            }
-            sleep(RECHECK_DELAY).await;
-        }
+        // This request makes the agent connect to its peers now. Its status has the result, or the error.
+        let _ = agent_api::wait_for_stop_report(&agent.address, REFRESH_TIMEOUT).await;
+        doctor::query_agent(agent.name, None, agent.address, RESPONSE_TIMEOUT).await
     });
     program::run_concurrently(MAX_CONCURRENT, queries).await
 }
