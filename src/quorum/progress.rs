@@ -22,15 +22,17 @@ pub struct ReplicationStall {
     pub suspect: NodeId,
     /// The broker at the other end.
     pub counterpart: NodeId,
+    /// Whether the follower copies other partitions from that leader.
+    pub is_partial: bool,
     pub message: String,
 }
 
 /// By broker.
 pub type ReplicaEnds = BTreeMap<NodeId, LogEndOffsets>;
 
-/// A follower is the suspect, unless several stand still behind the same leader and none copies from it.
+/// The follower is the suspect, unless the same leader keeps several waiting: in one partition, or in all that have records.
 pub fn find_stalls(sample: &[SampledPartition], earlier: &ReplicaEnds, later: &ReplicaEnds) -> Vec<ReplicationStall> {
-    let mut copied_leaders = BTreeSet::new();
+    let mut copying = BTreeSet::new();
     let mut behind = Vec::new();
     for partition in sample {
         let SampledPartition { name, leader, in_sync } = partition;
@@ -40,7 +42,7 @@ pub fn find_stalls(sample: &[SampledPartition], earlier: &ReplicaEnds, later: &R
         for follower in in_sync.iter().filter(|broker| *broker != leader) {
             let Some((before, after)) = end(earlier, follower).zip(end(later, follower)) else { continue };
             if after != before {
-                copied_leaders.insert(*leader);
+                copying.insert((*leader, *follower));
             } else if after < leader_end {
                 behind.push((partition, *follower, leader_end.saturating_sub(after)));
             }
@@ -48,15 +50,23 @@ pub fn find_stalls(sample: &[SampledPartition], earlier: &ReplicaEnds, later: &R
     }
 
     let mut stalls = Vec::new();
-    for &(SampledPartition { name: (topic, index), leader, in_sync }, follower, lag) in &behind {
-        let may_be_leader = !copied_leaders.contains(leader);
-        let is_shared = behind.iter().any(|(partition, other, _)| partition.leader == *leader && *other != follower);
-        let (suspect, counterpart) = if may_be_leader && is_shared { (*leader, follower) } else { (follower, *leader) };
+    for &(SampledPartition { name, leader, in_sync }, follower, lag) in &behind {
+        let serves_none = copying.iter().all(|(other, _)| other != leader);
+        let mut others =
+            behind.iter().filter(|(partition, other, _)| partition.leader == *leader && *other != follower);
+        let is_of_leader = others.any(|(partition, ..)| serves_none || partition.name == *name);
+        let (suspect, counterpart) = if is_of_leader { (*leader, follower) } else { (follower, *leader) };
 
-        let doubt = if may_be_leader && !is_shared && in_sync.len() == 2 { "; either may be the cause" } else { "" };
+        let (topic, index) = name;
+        let doubt = if !is_of_leader && in_sync.len() == 2 { "; either may be the cause" } else { "" };
         let message =
             format!("broker {follower} does not copy {topic}-{index} from broker {leader} (lag {lag}){doubt}");
-        stalls.push(ReplicationStall { suspect, counterpart, message });
+        stalls.push(ReplicationStall {
+            suspect,
+            counterpart,
+            is_partial: copying.contains(&(*leader, follower)),
+            message,
+        });
     }
     stalls
 }
@@ -90,15 +100,18 @@ mod tests {
     #[test]
     fn replica_that_copies_hides_no_other_one() {
         let name = |index| ("orders".to_owned(), index);
-        let in_sync = vec![node(0), node(1)];
+        let in_sync = [0, 1, 2].map(node);
         let sample =
-            [0, 1].map(|index| SampledPartition { name: name(index), leader: node(0), in_sync: in_sync.clone() });
+            [0, 1].map(|index| SampledPartition { name: name(index), leader: node(0), in_sync: in_sync.into() });
         let of_broker = |id, first, second| (node(id), [(name(0), first), (name(1), second)].into());
-        let ends = |first| ReplicaEnds::from([of_broker(0, 9, 9), of_broker(1, first, 2)]);
+        for (last_end, want) in [(9, &[1][..]), (2, &[0, 0])] {
+            let ends = |first| [of_broker(0, 9, 9), of_broker(1, first, 2), of_broker(2, first, last_end)].into();
 
-        let stalls = find_stalls(&sample, &ends(2), &ends(9));
-        let messages = Vec::from_iter(stalls.iter().map(|stall| &stall.message));
-        assert_eq!(messages, ["broker 1 does not copy orders-1 from broker 0 (lag 7)"]);
-        assert!(find_stalls(&sample, &ends(2), &ends(2))[0].message.ends_with("either may be the cause"));
+            let stalls = find_stalls(&sample, &ends(2), &ends(9));
+            assert_eq!(Vec::from_iter(stalls.iter().map(|stall| stall.suspect.get())), want);
+            assert_eq!(stalls[0].message, "broker 1 does not copy orders-1 from broker 0 (lag 7)");
+            assert!(stalls[0].is_partial);
+            assert!(!find_stalls(&sample, &ends(2), &ends(2))[0].is_partial);
+        }
     }
 }

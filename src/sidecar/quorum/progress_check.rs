@@ -35,7 +35,16 @@ struct SampledBroker {
     node_id: NodeId,
     endpoint: Endpoint,
     partitions: PartitionSet,
-    connection: Option<KafkaConnection>,
+    state: ReadState,
+}
+
+enum ReadState {
+    NotConnected,
+    Connected(Box<KafkaConnection>),
+    /// It has taken a connection, and not returned its offsets in time. They are behind the same locks as its writes.
+    Hanging,
+    /// The check of its listeners decides about it.
+    Failed,
 }
 
 /// The least time between two checks, because any pod can request a verdict.
@@ -44,6 +53,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a broker may be silent or a replica stand still, without the extra time. After an error, a healthy follower pauses
 /// for a second (`replica.fetch.backoff.ms`).
 const STALL_TIME: Duration = Duration::from_secs(2);
+
+/// A follower with a backlog fetches its partitions in turn. While it copies some, the others may wait so much longer.
+const BACKLOG_TIME: Duration = Duration::from_secs(10);
 
 const READ_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -67,7 +79,7 @@ impl ProgressCheck {
             let own = sample.iter().filter(|partition| partition.in_sync.contains(&node_id));
             let partitions = PartitionSet::from_iter(own.map(|partition| partition.name.clone()));
             if !partitions.is_empty() {
-                brokers.push(SampledBroker { node_id, endpoint, partitions, connection: None });
+                brokers.push(SampledBroker { node_id, endpoint, partitions, state: ReadState::NotConnected });
             }
         }
         self.task.start(spawn_local(check(sample, brokers, STALL_TIME + extra_time)));
@@ -109,10 +121,10 @@ async fn check(sample: Arc<[SampledPartition]>, mut brokers: Vec<SampledBroker>,
     let began = Instant::now();
     let first = read_ends(&mut brokers, patience).await;
 
-    // A follower with a backlog fetches its partitions in turn, so the wait begins again whenever one of them has moved.
     let mut stalls = find_stalls(&sample, &first, &first);
     let mut moved_at = Instant::now();
-    while !stalls.is_empty() && moved_at.elapsed() < patience {
+    let limit = |stall: &ReplicationStall| if stall.is_partial { patience + BACKLOG_TIME } else { patience };
+    while stalls.iter().any(|stall| moved_at.elapsed() < limit(stall)) {
         sleep(READ_INTERVAL).await;
         let remaining = find_stalls(&sample, &first, &read_ends(&mut brokers, patience).await);
         if remaining.len() < stalls.len() && began.elapsed() < MAX_OBSERVATION_AGE {
@@ -121,8 +133,15 @@ async fn check(sample: Arc<[SampledPartition]>, mut brokers: Vec<SampledBroker>,
         stalls = remaining;
     }
 
-    for connection in brokers.into_iter().filter_map(|broker| broker.connection) {
-        connection.close().await;
+    for SampledBroker { node_id, state, .. } in brokers {
+        match state {
+            ReadState::Connected(connection) => connection.close().await,
+            ReadState::Hanging => {
+                let message = format!("broker {node_id} does not return the offsets of its partitions");
+                stalls.push(ReplicationStall { suspect: node_id, counterpart: node_id, is_partial: false, message });
+            }
+            ReadState::NotConnected | ReadState::Failed => {}
+        }
     }
 
     // The result must last until the next check has one, or busy brokers could never stop.
@@ -130,28 +149,32 @@ async fn check(sample: Arc<[SampledPartition]>, mut brokers: Vec<SampledBroker>,
     ProgressReport { valid_until: Instant::now() + validity, stalls }
 }
 
-/// Removes the brokers that fail. The checks of their listeners decide about them.
 async fn read_ends(brokers: &mut Vec<SampledBroker>, within: Duration) -> ReplicaEnds {
-    let deadline = Instant::now() + within;
-    let reads = Vec::from_iter(brokers.drain(..).map(|broker| broker.read(deadline)));
+    let reads = Vec::from_iter(brokers.drain(..).map(|mut broker| async move { (broker.read(within).await, broker) }));
 
     let mut all = ReplicaEnds::new();
-    for (broker, ends) in run_concurrently(reads.len(), reads).await.into_iter().flatten() {
-        all.insert(broker.node_id, ends);
+    for (ends, broker) in run_concurrently(reads.len(), reads).await {
+        all.extend(ends.map(|ends| (broker.node_id, ends)));
         brokers.push(broker);
     }
     all
 }
 
 impl SampledBroker {
-    async fn read(mut self, deadline: Instant) -> Result<(Self, LogEndOffsets), ConnectionError> {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => KafkaConnection::open(&self.endpoint, deadline).await?,
+    async fn read(&mut self, within: Duration) -> Option<LogEndOffsets> {
+        if matches!(self.state, ReadState::NotConnected) {
+            let opened = KafkaConnection::open(&self.endpoint, Instant::now() + within).await;
+            self.state = opened.map(Box::new).map_or(ReadState::Failed, ReadState::Connected);
+        }
+
+        let ReadState::Connected(connection) = &mut self.state else { return None };
+        connection.deadline = Instant::now() + within;
+        self.state = match connection.log_end_offsets(&self.partitions).await {
+            Ok(ends) => return Some(ends),
+            Err(ConnectionError::ResponseTimedOut { .. }) => ReadState::Hanging,
+            Err(_) => ReadState::Failed,
         };
-        connection.deadline = deadline;
-        let ends = connection.log_end_offsets(&self.partitions).await?;
-        Ok((Self { connection: Some(connection), ..self }, ends))
+        None
     }
 }
 
@@ -181,7 +204,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn follower_of_a_stuck_broker_is_not_blamed() {
-        let stalls = vec![ReplicationStall { suspect: node(1), counterpart: node(0), message: String::new() }];
+        let stalls = vec![ReplicationStall {
+            suspect: node(1),
+            counterpart: node(0),
+            is_partial: false,
+            message: String::new(),
+        }];
         let latest = Some(ProgressReport { valid_until: Instant::now(), stalls });
         let progress = ProgressCheck { latest, ..ProgressCheck::default() };
         for (failed_self, want) in [(None, true), (Some(node(0)), false), (Some(node(2)), true)] {
