@@ -84,15 +84,16 @@ pub(crate) async fn dial_addresses(cluster: &Cluster, peers: impl Iterator<Item 
             let listener = listener.name.clone();
             let pod = peer.pod.to_string();
             dials.push(async move {
-                let error = match address {
+                let result = match address {
                     Ok(address) => match connect_tcp(&address, deadline).await {
                         // Slow DNS in this pod shows nothing about the address.
                         Err(DialError::LookupTimedOut { .. } | DialError::LookupFailed { .. }) => return None,
-                        result => result.err().map(|error| BoundedText::new(error_chain(&error))),
+                        Err(error) => Err(BoundedText::new(error_chain(&error))),
+                        Ok(stream) => stream.peer_addr().map_err(BoundedText::new),
                     },
-                    Err(unknown) => Some(unknown),
+                    Err(unknown) => Err(unknown),
                 };
-                Some(DialedAddress { listener, pod, error })
+                Some(DialedAddress { listener, pod, result })
             });
         }
     }

@@ -4,6 +4,7 @@
 //! works, and no agent tries its own.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
@@ -15,28 +16,41 @@ use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, NextCommand};
 pub struct DialedAddress {
     pub listener: String,
     pub pod: String,
-    pub error: Option<BoundedText>,
+    /// Where the connection has led, or its error.
+    pub result: Result<SocketAddr, BoundedText>,
 }
 
 /// `dialed` has only brokers that serve.
 pub(super) fn evaluate_addresses(dialed: &[DialedAddress], report: &mut DoctorReport) {
     for listener in BTreeSet::from_iter(dialed.iter().map(|one| &one.listener)) {
         let attempts = || dialed.iter().filter(|one| one.listener == *listener);
-        let reached = BTreeSet::from_iter(attempts().filter(|one| one.error.is_none()).map(|one| &one.pod));
-        if reached.is_empty() {
-            report.add_unchecked(format_args!(
-                "the advertised addresses of listener {listener}: the brokers reach none of them"
-            ));
+        let reached = Vec::from_iter(attempts().filter_map(|one| Some((&one.pod, *one.result.as_ref().ok()?))));
+        if let Some(cause) = why_inconclusive(&reached) {
+            report.add_unchecked(format_args!("the advertised addresses of listener {listener}: {cause}"));
             continue;
         }
 
-        let mut failed = BTreeMap::from_iter(attempts().filter_map(|one| Some((&one.pod, one.error.as_ref()?))));
-        failed.retain(|pod, _| !reached.contains(pod));
+        let mut failed = BTreeMap::from_iter(attempts().filter_map(|one| Some((&one.pod, one.result.as_ref().err()?))));
+        failed.retain(|pod, _| reached.iter().all(|(other, _)| other != pod));
         report.add_check(failed.into_iter().map(|(pod, error)| {
             let cause = "its advertised address is unreachable, unlike those of other brokers; check its Service, DNS record or route";
             let object = CheckedObject::of_pod(DoctorArea::Network, pod, format_args!("listener {listener}"));
             object.critical(Reason::ListenerUnreachable, cause).with_evidence(error).with_next(NextCommand::Explain)
         }));
+    }
+}
+
+/// `reached` has the pod and the far end of each connection.
+fn why_inconclusive(reached: &[(&String, SocketAddr)]) -> Option<&'static str> {
+    let pods_by_end = BTreeMap::from_iter(reached.iter().map(|(pod, end)| (end, pod)));
+    if reached.is_empty() {
+        Some("the brokers reach none of them")
+    } else if reached.iter().any(|(pod, end)| pods_by_end.get(end) != Some(&pod)) {
+        Some("they lead to one proxy, whose routes are not tried")
+    } else if reached.iter().any(|(_, end)| end.ip() == Ipv4Addr::LOCALHOST || end.ip() == Ipv6Addr::LOCALHOST) {
+        Some("they lead to the client's own machine")
+    } else {
+        None
     }
 }
 
@@ -47,14 +61,16 @@ mod tests {
     #[test]
     fn address_fails_only_beside_one_that_works() {
         for (attempts, want_pods, want_unchecked) in [
-            ([("a", true), ("b", true), ("b", false)], &[][..], 0),
-            ([("a", true), ("b", false), ("b", false)], &["b"], 0),
-            ([("a", false), ("b", false), ("b", false)], &[], 1),
+            ([("a", "10.0.0.1:9094"), ("b", "10.0.0.2:9094"), ("b", "")], &[][..], 0),
+            ([("a", "10.0.0.1:9094"), ("a", "10.0.0.1:9094"), ("b", "")], &["b"], 0),
+            ([("a", ""), ("b", ""), ("b", "")], &[], 1),
+            ([("a", "10.0.0.1:443"), ("b", "10.0.0.1:443"), ("b", "")], &[], 1),
+            ([("a", "127.0.0.1:9094"), ("b", ""), ("b", "")], &[], 1),
         ] {
-            let dialed = attempts.map(|(pod, is_reached)| DialedAddress {
+            let dialed = attempts.map(|(pod, end)| DialedAddress {
                 listener: "EXTERNAL".to_owned(),
                 pod: pod.to_owned(),
-                error: (!is_reached).then(|| BoundedText::new("timed out")),
+                result: end.parse().map_err(BoundedText::new),
             });
             let mut report = DoctorReport::default();
             evaluate_addresses(&dialed, &mut report);
