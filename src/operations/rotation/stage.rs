@@ -443,6 +443,13 @@ mod tests {
     }
 
     #[test]
+    fn each_client_of_a_full_list_holds_the_old_ca() {
+        let gone = |number| seen(&format!("CN=job-{number}"), &format!("7f{number:04x}"), "old", 3600);
+        let observed = with_clients(all_use_new(), &Vec::from_iter((0..3000).map(gone)));
+        assert_eq!(next_step(&observed, &RotationOverrides::default()).holds.len(), 3000);
+    }
+
+    #[test]
     fn unknown_node_or_application_ends_no_stage() {
         type Change = fn(&mut RotationObservation);
         let changes: [(&str, Change); 3] = [
