@@ -47,6 +47,7 @@ pub mod engine_handshake;
 pub mod cluster;
 pub mod api_stand_in;
 pub mod workload;
+pub mod saturating_producers;
 pub mod cluster_under_load;
 pub mod agent_poller;
 pub mod kubernetes;

@@ -52,6 +52,7 @@ public final class SaturatingProducers {
         Admin admin = Admin.create(properties);
         ClusterClient.create(admin, new NewTopic(topic, PARTITIONS, (short) 3).configs(Map.of("min.insync.replicas", "2")));
         new Thread(() -> followLeaders(admin, topic)).start();
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> deleteTopic(admin, topic)));
 
         SSLSocketFactory sockets = ClusterClient.sslContext(properties).getSocketFactory();
         byte[] batch = batch();
@@ -68,6 +69,10 @@ public final class SaturatingProducers {
             System.out.println(line.formatted(connected, acknowledged, failed, waitedMs));
             pause();
         }
+    }
+
+    private static void deleteTopic(Admin admin, String topic) {
+        admin.deleteTopics(List.of(topic)).all().toCompletionStage().toCompletableFuture().join();
     }
 
     private static void followLeaders(Admin admin, String topic) {

@@ -1,46 +1,17 @@
 //! Producers saturate all brokers, as in a backfill. Kafka acknowledges every write, so no node is faulty.
 
-use std::fs;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 
 use crate::api_stand_in::ApiStandIn;
 use crate::cases::full_listener::expect_verdict;
 use crate::cluster::TestCluster;
-use crate::cluster::files::replace_file;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
-use crate::process::{ChildProcess, run_command};
+use crate::process::run_command;
+use crate::saturating_producers::{PRODUCERS, ProducerMode, SaturatingProducers, TOPIC};
 use crate::{tls, wait};
-
-/// `SaturatingProducers.java`.
-struct SaturatingProducers {
-    process: ChildProcess,
-    acks_file: PathBuf,
-}
-
-/// Since the start of the producers.
-#[derive(Debug, Deserialize)]
-struct ProducerCounters {
-    connected: u64,
-    acknowledged: u64,
-    failed: u64,
-    waited_ms: u64,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum ProducerMode {
-    AcksAll = -1,
-    Paused = 0,
-    AcksOne = 1,
-}
-
-const CLASS: &str = "SaturatingProducers";
-const TOPIC: &str = "backfill";
-const PRODUCERS: u64 = 200;
 
 /// The period of the injected readiness probe. All probes together last longer than any silence that the agent tolerates.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
@@ -59,7 +30,8 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.bring_up()?;
     cluster.start_sidecars()?;
     let api = ApiStandIn::start(&cluster)?;
-    let producers = SaturatingProducers::start(context, &cluster)?;
+    let classes = SaturatingProducers::compile(&context.testbed.cache, &cluster)?;
+    let producers = SaturatingProducers::start(&cluster, cluster.first_broker()?, &classes, Ok)?;
 
     for mode in [ProducerMode::AcksOne, ProducerMode::AcksAll] {
         // With acks=1, followers may fall out of sync.
@@ -149,35 +121,4 @@ fn restart(context: &CaseContext<'_>, cluster: &mut TestCluster, producers: &Sat
 
     cluster.start_pod("demo-2")?;
     context.eventually("all pods are ready again", || check_ready(cluster))
-}
-
-impl SaturatingProducers {
-    /// Returns when all producers are connected. They are paused.
-    fn start(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<Self> {
-        let acks_file = context.folder.join("acks");
-        fs::write(&acks_file, (ProducerMode::Paused as i16).to_string())?;
-
-        let classes = cluster.release.compile_program(&context.testbed.cache, CLASS)?;
-        let mut java = cluster.release.program_in(&classes, CLASS);
-        java.arg(cluster.first_broker()?.run_folder().join("client.properties"));
-        java.args([TOPIC, &PRODUCERS.to_string()]).arg(&acks_file);
-        let process = ChildProcess::start(CLASS, &mut java, &context.folder.join("producers.log"))?;
-
-        let producers = Self { process, acks_file };
-        context.eventually("each producer is connected to each broker", || {
-            let counters = producers.counters()?;
-            wait::holds(counters.connected >= 3 * PRODUCERS, || format!("{counters:?}"))
-        })?;
-        Ok(producers)
-    }
-
-    fn set_mode(&self, mode: ProducerMode) -> Result<()> {
-        Ok(replace_file(&self.acks_file, (mode as i16).to_string())?)
-    }
-
-    fn counters(&self) -> Result<ProducerCounters> {
-        self.process.check_running()?;
-        let log = fs::read_to_string(&self.process.log)?;
-        log.lines().rev().find_map(|line| serde_json::from_str(line).ok()).context("the producers have printed nothing")
-    }
 }

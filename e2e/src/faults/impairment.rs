@@ -13,6 +13,8 @@ pub enum Impairment {
     SlowDns {
         millis: u64,
     },
+    /// Producers use all the CPU that the brokers have. It strikes all of them at once.
+    Saturated,
     /// Kafka runs for this share of each second.
     ThrottledCpu {
         percent: u64,
@@ -77,6 +79,7 @@ impl fmt::Display for Impairment {
         match self {
             Self::SlowFsync { millis } => write!(f, "needs {millis} ms for an fsync"),
             Self::SlowDns { millis } => write!(f, "needs {millis} ms for a lookup"),
+            Self::Saturated => write!(f, "is saturated by producers"),
             Self::ThrottledCpu { percent } => write!(f, "runs for {percent} % of the time"),
             Self::Pauses { seconds } => write!(f, "keeps pausing for {seconds} s"),
             Self::FullHeap { gc_percent } => write!(f, "collects garbage for {gc_percent} % of the time"),

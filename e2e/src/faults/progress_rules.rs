@@ -71,7 +71,10 @@ fn only_slows(fault: &Fault) -> bool {
     matches!(
         fault,
         Fault::Impaired {
-            by: Impairment::SlowFsync { .. } | Impairment::SlowDns { .. } | Impairment::FullHeap { .. },
+            by: Impairment::SlowFsync { .. }
+                | Impairment::SlowDns { .. }
+                | Impairment::FullHeap { .. }
+                | Impairment::Saturated,
             ..
         }
     )

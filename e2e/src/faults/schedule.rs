@@ -78,9 +78,10 @@ impl<'a> Schedule<'a> {
 
     /// It lasts long enough for the rules of progress. The agents may restart, and so lose their connections.
     fn shared_fault(&mut self) -> Option<Vec<Step>> {
-        let by = match self.random.u8(..3) {
+        let by = match self.random.u8(..4) {
             0 => Impairment::SlowFsync { millis: 100 * self.random.u64(10..=15) },
             1 => Impairment::SlowDns { millis: 1000 * self.random.u64(2..=5) },
+            2 => Impairment::Saturated,
             _ => Impairment::FullHeap { gc_percent: self.random.u64(20..=30) },
         };
         let mut nodes = self.topology.nodes.clone();
@@ -228,7 +229,7 @@ mod tests {
             Step::Strike(Fault::Impaired { by, .. }) => Some(discriminant(&by)),
             _ => None,
         });
-        assert_eq!(kinds.collect::<HashSet<_>>().len(), 10);
+        assert_eq!(kinds.collect::<HashSet<_>>().len(), 11);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::hint::spin_loop;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -68,7 +68,17 @@ pub(super) fn slow_dns(context: &CaseContext<'_>, system: &ProcessSystem, driver
     // With its short DNS cache, Kafka looks up the absent node for each new connection.
     let leader = driver.leader()?;
     driver.execute([Strike(kill(&leader))])?;
-    expect_writes(context, driver)
+    let killed_at = Instant::now();
+    expect_writes(context, driver)?;
+    context
+        .report(&format!("all partitions take writes {} s after the leader's crash\n", killed_at.elapsed().as_secs()));
+    Ok(())
+}
+
+/// The rules of progress judge this history.
+pub(super) fn saturated(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
+    driver.execute(["demo-0", "demo-1", "demo-2"].map(|pod| impair(pod, Impairment::Saturated)))?;
+    driver.execute([Pause(PATIENCE + EXPOSURE)])
 }
 
 /// Heartbeats and small requests pass.
@@ -127,17 +137,14 @@ pub(super) fn stalled_follower(
 
     let doctor = system.doctor()?;
     let first = serde_json::from_str::<Value>(&doctor.stdout)?["findings"][0].take();
-    let may_stop = [&healthy, &sick].map(|pod| system.permits_stop(pod));
     context.note(doctor.output());
-    context.verify_observed(
-        "only the stalled node may stop",
-        may_stop == [false, true],
-        format_args!("{may_stop:?}"),
-    )?;
     context.verify(
         "doctor fails, and names it first",
         doctor.code() == 1 && first["subject"] == format!("{sick}: Kafka"),
     )?;
+
+    context.verify("a healthy node may not stop", !system.permits_stop(&healthy))?;
+    expect_soon(context, "the stalled node may stop", || system.permits_stop(&sick))?;
 
     // The rules judge this stop, which must wait until the follower copies again.
     driver.execute([Begin(Work::Stop(healthy)), Pause(EXPOSURE / 2), Mend(fault)])

@@ -72,6 +72,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         scripted("impaired/slow-disk", COMBINED.replicas(5), impairments::slow_disk),
         scripted("impaired/slow-brokers", DEDICATED, impairments::slow_brokers),
         scripted("impaired/slow-dns", COMBINED, impairments::slow_dns),
+        scripted("impaired/saturated", COMBINED, impairments::saturated),
         scripted("impaired/wrong-mtu", COMBINED, impairments::wrong_mtu),
         scripted("impaired/stalled-follower", COMBINED, impairments::stalled_follower),
         scripted("impaired/stuck-leader", COMBINED, impairments::stuck_leader),

@@ -14,6 +14,7 @@ use nix::sys::signal::Signal;
 
 use crate::api_stand_in::ApiStandIn;
 use crate::cluster::TestCluster;
+use crate::cluster::node::TestNode;
 use crate::cluster::spec::{ClusterSpec, NodeLayout, QuorumType};
 use crate::faults::client;
 use crate::faults::driver::EndOnDrop;
@@ -29,6 +30,7 @@ use crate::faults::steps::{Container, Fault, Topology, TopologyNode, Work};
 use crate::faults::system::SystemUnderTest;
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 use crate::process::{ProcessOutput, output_of};
+use crate::saturating_producers::{ProducerMode, SaturatingProducers};
 use crate::testbed::context::CaseContext;
 use crate::workload::ClientIdentities;
 use crate::{supervisor, wait};
@@ -41,13 +43,15 @@ pub struct ProcessSystem {
     extra_pod: String,
     identities: ClientIdentities,
     client_class: PathBuf,
+    producer_classes: PathBuf,
+    producers: Mutex<Option<SaturatingProducers>>,
     faults: Mutex<Vec<Fault>>,
     progress: Mutex<Option<WorkProgress>>,
     has_ended: AtomicBool,
 }
 
-/// Each disk is a tmpfs, so that it can be filled. An hour of records takes 20 MB.
-const DISK_OPTIONS: &str = "size=256m";
+/// Each disk is a tmpfs, so that it can be filled. An hour of records takes 20 MB, and a minute of saturation 100 MB on two cores.
+const DISK_OPTIONS: &str = "size=1g";
 
 const SYNC_PAUSE: Duration = Duration::from_millis(200);
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
@@ -99,6 +103,7 @@ impl ProcessSystem {
         let extra_pod = format!("{pool}-{}", spec.replicas);
         cluster.add_pods(vec![extra_pod.clone()]);
         let client_class = client::class_file(&context.testbed.cache, &cluster.release)?;
+        let producer_classes = SaturatingProducers::compile(&context.testbed.cache, &cluster)?;
         let shims = build_shims(&context.testbed.cache)?;
         let machines = Machines::create(&context.testbed.run_folder, folder, shims, &cluster.pods())?;
         let kubelet = Arc::new(KubeletStandIn::new(cluster, machines));
@@ -116,6 +121,8 @@ impl ProcessSystem {
             extra_pod,
             identities,
             client_class,
+            producer_classes,
+            producers: Mutex::default(),
             faults: Mutex::default(),
             progress: Mutex::default(),
             has_ended: AtomicBool::new(false),
@@ -167,6 +174,23 @@ impl ProcessSystem {
         self.kubelet.machines.apply(&faults)
     }
 
+    fn saturate(&self) -> Result<()> {
+        let mut producers = self.producers.lock().unwrap_or_else(PoisonError::into_inner);
+        if producers.is_some() {
+            return Ok(());
+        }
+
+        let place = |java: Command| self.kubelet.machines.command(CLIENTS, &java);
+        let started =
+            SaturatingProducers::start(&self.kubelet.cluster, self.first_broker()?, &self.producer_classes, place)?;
+        producers.insert(started).set_mode(ProducerMode::AcksAll)
+    }
+
+    fn first_broker(&self) -> Result<&TestNode> {
+        let broker = self.topology.nodes.iter().min_by_key(|node| node.id).context("there is no node")?;
+        self.kubelet.cluster.node(&broker.pod)
+    }
+
     fn filler(&self, pod: &str) -> Result<PathBuf> {
         Ok(self.kubelet.disk(pod)?.join("filler"))
     }
@@ -200,8 +224,7 @@ impl SystemUnderTest for ProcessSystem {
 
     fn client_command(&self) -> Result<Command> {
         let cluster = &self.kubelet.cluster;
-        let broker = self.topology.nodes.iter().min_by_key(|node| node.id).context("there is no node")?;
-        let properties = self.identities.write_properties_like(cluster.node(&broker.pod)?)?;
+        let properties = self.identities.write_properties_like(self.first_broker()?)?;
         let classes = self.client_class.parent().context("the class has no folder")?;
         let mut java = cluster.release.program_in(classes, client::CLASS);
         self.kubelet.machines.command(CLIENTS, java.arg(properties).arg("history"))
@@ -223,6 +246,7 @@ impl SystemUnderTest for ProcessSystem {
                 self.kubelet.switch_off(pod)?;
                 synced.restore(&disk)?;
             }
+            Fault::Impaired { by: Impairment::Saturated, .. } => self.saturate()?,
             Fault::Partition { .. } | Fault::WrongDns { .. } | Fault::Impaired { .. } => add()?,
             Fault::ClockStep { .. } => {
                 add()?;
@@ -250,6 +274,10 @@ impl SystemUnderTest for ProcessSystem {
         match fault {
             Fault::Kill { pod, container } => self.kubelet.pod(pod)?.container(*container).is_held = false,
             Fault::Freeze { pod, container } => self.kubelet.pod(pod)?.container(*container).signal(Signal::SIGCONT),
+            Fault::Impaired { by: Impairment::Saturated, .. } => {
+                let producers = self.producers.lock().unwrap_or_else(PoisonError::into_inner).take();
+                producers.map_or(Ok(()), SaturatingProducers::stop)?;
+            }
             Fault::FullDisk { pod } => fs::remove_file(self.filler(pod)?)?,
             Fault::LostMachine { pod } | Fault::Impaired { pod, by: Impairment::PowerLoss { .. } } => {
                 remove()?;
