@@ -127,7 +127,7 @@ fn kafka_start(context: &CaseContext<'_>) -> Result<()> {
 }
 
 /// Runs the program `measure` and returns the median time in microseconds and the peak memory in kilobytes.
-fn run_measure(command: &mut Command) -> Result<(f64, f64)> {
+pub(super) fn run_measure(command: &mut Command) -> Result<(f64, f64)> {
     let output = output_of(command)?;
     let (time, memory) = output.trim().split_once('\t').context("the output of measure has no tab")?;
     Ok((time.parse()?, memory.parse()?))

@@ -62,6 +62,7 @@ pub(crate) mod chart_revisions;
 pub(crate) mod kubernetes;
 pub(crate) mod benchmarks;
 pub(crate) mod watching_benchmark;
+pub(crate) mod size_benchmark;
 pub(crate) mod engine_benchmark;
 pub(crate) mod drain_benchmark;
 pub(crate) mod interruption;
@@ -138,6 +139,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         benchmarks::cases(),
         inject_benchmark::cases(),
         watching_benchmark::cases(),
+        size_benchmark::cases(),
         engine_benchmark::cases(),
         drain_benchmark::cases(),
     ];

@@ -25,9 +25,9 @@ const REQUEST_THREADS: &str = "data-plane-kafk";
 
 /// Of Kafka's process: counters, or their rates.
 #[derive(Debug, Clone, Copy)]
-struct KafkaUsage {
+pub(super) struct KafkaUsage {
     cpu: f64,
-    request_cpu: f64,
+    pub request_cpu: f64,
     /// Read and written, on sockets and in files.
     bytes: f64,
 }
@@ -127,7 +127,7 @@ fn measure(cluster: &TestCluster) -> Result<KafkaUsage> {
 }
 
 /// Returns seconds and bytes since the start of the process (proc_pid_io(5), and `sched-stats.rst` of Linux).
-fn counters(pid: u32) -> Result<KafkaUsage> {
+pub(super) fn counters(pid: u32) -> Result<KafkaUsage> {
     let mut usage = KafkaUsage { cpu: 0.0, request_cpu: 0.0, bytes: 0.0 };
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let thread = thread?.path();
