@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result};
+use regex::Regex;
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
 use crate::machine::jdk::{JDKS, KAFKA_JAVA};
@@ -58,16 +59,33 @@ pub(crate) fn cases() -> Vec<TestCase> {
     cases
 }
 
-/// The end of cargo's output is about the last program, so the error also quotes the panics of the earlier ones.
+/// Runs the tests of cargo, and adds their number to the report of the run.
 fn cargo_tests(context: &CaseContext<'_>) -> Result<()> {
-    context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast", "--", "--skip", TESTS_WITH_MOUNTS])).with_context(
-        || {
-            let log = fs::read_to_string(&context.log_path).unwrap_or_default();
-            let with_next_line = log.lines().zip(log.lines().skip(1));
-            let panics = with_next_line.filter(|(line, _)| line.contains(" panicked at "));
-            String::from_iter(panics.take(20).map(|(place, message)| format!("{place} {message:.300}\n")))
-        },
-    )
+    let result = context.run(&mut cargo(&["test", "--workspace", "--no-fail-fast", "--", "--skip", TESTS_WITH_MOUNTS]));
+
+    let log = String::from_utf8_lossy(&fs::read(&context.log_path)?).into_owned();
+    context.report(&count_tests(&log)?);
+
+    // The end of cargo's output is about the last program, so the error also quotes the panics of the earlier ones.
+    result.with_context(|| {
+        let with_next_line = log.lines().zip(log.lines().skip(1));
+        let panics = with_next_line.filter(|(line, _)| line.contains(" panicked at "));
+        String::from_iter(panics.take(20).map(|(place, message)| format!("{place} {message:.300}\n")))
+    })
+}
+
+/// Adds up the results that cargo prints for each test program.
+fn count_tests(log: &str) -> Result<String> {
+    let mut passed = 0;
+    let mut failed = 0;
+    for found in Regex::new(r"(?m)^test result: \S+ (\d+) passed; (\d+) failed;")?.captures_iter(log) {
+        passed += found[1].parse::<u32>()?;
+        failed += found[2].parse::<u32>()?;
+    }
+    Ok(format!(
+        "cargo ran {} tests: {passed} passed, {failed} failed. They count as one case below.\n",
+        passed + failed
+    ))
 }
 
 /// Runs the engine's tests on a JDK, and builds the jar with it.
@@ -97,4 +115,17 @@ fn go_programs(context: &CaseContext<'_>) -> Result<()> {
         context.run_in_background(Command::new(folder.join("build.sh")).args(["vet", program]))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tests_of_all_programs_are_counted() {
+        let log = "test result: ok. 1183 passed; 0 failed; 0 ignored\n\
+            running 820 tests\n\
+            test result: FAILED. 818 passed; 2 failed; 0 ignored\n";
+        assert!(count_tests(log).unwrap().starts_with("cargo ran 2003 tests: 2001 passed, 2 failed."));
+    }
 }
