@@ -11,7 +11,7 @@ settings:
   # Kafka's configuration (server.properties).
   # properties:
   #   all:
-  #     log.retention.hours: 72
+  #     log.retention.hours: 168
   #     auto.create.topics.enable: false
 
   # ACLs. Kafka denies all other clients, unless you set `authorizer: none`. The pods of a service account also get a certificate for mTLS.
@@ -20,10 +20,11 @@ settings:
   #   - {namespace: shop, serviceAccount: web, produce: [orders], consume: [stock-*], groups: [web]}
   #   - {principal: "User:CN=billing", consume: [orders], groups: [billing]}
 
-  # Certificates from cert-manager. For a Secret with tls.crt, tls.key and ca.crt, the source is {secret: {name: kafka-tls}}.
+  # The nodes' certificates. Entries with a serviceAccount need the signer. For cert-manager, see examples/cert-manager.yaml.
+  # For a Secret with tls.crt, tls.key and ca.crt, the source is {secret: {name: kafka-tls}}.
   # certificates:
   #   node:
-  #     source: {certManager: {issuer: {name: company, kind: ClusterIssuer}}}
+  #     source: {signer: {}}
   #     lifetime: 30d
 
 # Listeners beside those, such as [{name: PARTNERS, port: 9094, for: [clients]}].
