@@ -22,12 +22,14 @@
 //! | [`cluster`] | nodes with real init, sidecar and Kafka |
 //! | [`api_stand_in`] | a stand-in for the API server, with which `kubectl kraftlet` reaches these nodes |
 //! | [`workload`], [`agent_poller`] | clients that count records and failures; the responses of all agents |
+//! | [`saturating_producers`] | load that uses all the CPU of the brokers |
 //! | [`cluster_under_load`] | restarts and CA rotation while clients are running |
 //! | [`kubernetes`] | a real Kubernetes, and Kafka in its pods |
 //! | [`faults`] | random faults during work, a recorded history, and its checker |
 //! | [`harness`] | definition, scheduling and reports of the cases |
 //! | [`bench`](mod@bench) | benchmark figures with goals and limits |
 //! | [`golden`] | the golden files in `tests/golden` |
+//! | [`manual`] | the commands, samples and values in the pages of `docs` |
 
 pub mod wait;
 pub mod process;
@@ -55,6 +57,7 @@ pub mod faults;
 pub mod harness;
 pub mod bench;
 pub mod golden;
+pub mod manual;
 
 use std::path::Path;
 

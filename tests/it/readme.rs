@@ -24,7 +24,8 @@ fn first_look_prints_its_lines() {
     let output = shell.args(["-ec", blocks[1].strip_prefix("sh\n").unwrap()]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let mut parts = blocks[3].lines().skip(1).flat_map(|line| line.split("..."));
+    let (pattern, _) = blocks[2].strip_prefix("\n<!-- the test expects:\n").unwrap().split_once("-->").unwrap();
+    let mut parts = pattern.lines().flat_map(|line| line.split("..."));
     assert!(parts.try_fold(printed.as_str(), |rest, part| Some(rest.split_once(part)?.1)).is_some(), "{printed}");
 }
 
@@ -39,6 +40,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/guides/cas.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/gateway.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/clients.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/guides/migration.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/mod.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/sources.rs"),
         include_str!("../../e2e/src/cases/kubernetes/rehearsal.rs"),

@@ -58,6 +58,7 @@ pub(crate) mod install;
 pub(crate) mod release;
 pub(crate) mod installation_chart;
 pub(crate) mod kafka_chart;
+pub(crate) mod manual_values;
 pub(crate) mod chart_revisions;
 pub(crate) mod kubernetes;
 pub(crate) mod benchmarks;
@@ -83,6 +84,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         monitoring::cases(),
         installation_chart::cases(),
         kafka_chart::cases(),
+        manual_values::cases(),
         chart_revisions::cases(),
         install::cases(),
         scripts::long_cases(),

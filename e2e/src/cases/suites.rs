@@ -25,6 +25,7 @@ const GATE: &[&str] = &[
     "source/alerts-and-dashboard",
     "source/installation-chart",
     "source/kafka-chart",
+    "source/manual-values",
     "source/chart-revisions",
     "java/engine-tests/",
     "java/preflight-oracle/",

@@ -1,8 +1,8 @@
 //! What a user does with the cluster of the tutorial, with the commands of the manual. Each step is a case, and leaves three
 //! healthy nodes to the next one.
 
-use anyhow::{Context, Result};
-use serde_json::json;
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 
 use crate::cases::kubernetes::disruptions::{expect_refused, try_eviction};
 use crate::cases::kubernetes::from_git::expect_voters;
@@ -16,8 +16,11 @@ use crate::harness::journey::Journey;
 use crate::kubernetes::KubernetesCluster;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::machine::FIRST_MACHINE;
+use crate::kubernetes::manifests::parse_documents;
 use crate::kubernetes::production::APPLICATION;
 use crate::kubernetes::volumes::create_volume;
+use crate::manual::{check_output, code_blocks, is_excerpt};
+use crate::process::ProcessOutput;
 use crate::wait;
 
 type Step = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
@@ -62,19 +65,39 @@ fn begin(context: &CaseContext<'_>, cluster: &mut KubernetesCluster) -> Result<(
 
 fn look_at_the_cluster(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     reader.follow("getting-started.md#4. Look at the cluster")?;
-    kafka.context.eventually("doctor finds nothing critical", || reader.run("kubectl kraftlet doctor\n", ""))
+    reader.follow("concepts.md#The generated server.properties")?;
+    reader.follow("concepts.md#The start of a pod")?;
+    reader.follow("how-to/probes.md")?;
+
+    let pod: Value = serde_json::from_str(&kafka.kubectl(&["get", "pod", "events-1", "-o=json"])?)?;
+    expect_excerpts("concepts.md", &pod)?;
+    expect_excerpts("how-to/probes.md", &pod["spec"])
+}
+
+/// Compares what a page shows of the injected pod with the real one.
+fn expect_excerpts(link: &str, real: &Value) -> Result<()> {
+    let page = read_page(link)?;
+    let mut blocks = code_blocks(&page);
+    blocks.retain(|block| block.is_marked("not values: a part of the injected pod"));
+    ensure!(!blocks.is_empty(), "{link} shows no injected pod");
+
+    for block in blocks {
+        let excerpt = parse_documents(block.code)?.pop().context("the block is empty")?;
+        ensure!(is_excerpt(&excerpt, real), "{link} shows:\n{}but the pod has:\n{real:#}", block.code);
+    }
+    Ok(())
 }
 
 fn change_property(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let before = containers(kafka)?;
     reader.follow("how-to/topics-and-companions.md#Create a topic")?;
-    reader.follow("how-to/restart-nodes.md#Change a property without a restart")?;
+    reader.follow("how-to/configure-kafka.md#Change a property without a restart")?;
     reader.follow("troubleshooting.md#Raise Kafka's log level")?;
 
     let configs = kafka.run_tool("events-1", "configs", "--describe --all --topic orders")?;
     kafka.context.verify_observed(
         "a topic has the new retention",
-        configs.contains(" retention.ms=259200000"),
+        configs.contains(" retention.ms=1209600000"),
         &configs,
     )?;
     expect_watch(kafka)?;
@@ -97,9 +120,10 @@ fn expect_watch(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.context.verify_observed("its watch has never failed", !log.contains("two minutes to arrive"), &log)
 }
 
-fn renew_all(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {
+fn renew_all(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let before = containers(kafka)?;
     under_load(kafka, "renewal", || kafka.renew_all())?;
+    reader.follow("how-to/rotate-certificates.md")?;
     kafka.context.verify("the renewal has restarted nothing", containers(kafka)? == before)
 }
 
@@ -125,11 +149,22 @@ fn refused_eviction(kafka: &KafkaPods<'_>, _: &PageReader<'_>) -> Result<()> {
     // The budget would refuse it too, but only the webhook names the quorum.
     expect_refused(kafka, "events-0", "voters are caught up")?;
 
+    expect_sample(kafka, "how-to/restart-nodes.md#The drain", || try_eviction(kafka, "events-0"))?;
+    expect_sample(kafka, "how-to/probes.md#Check the quorum", || kafka.run_plugin(&["status"]))?;
+    expect_sample(kafka, "troubleshooting.md", || kafka.run_plugin(&["doctor"]))?;
+
     kafka.kubectl(&["uncordon", FIRST_MACHINE])?;
     kafka.expect_replaced("events-1", &evicted)?;
     kafka.context.eventually("that eviction is admitted when the first pod is back", || {
         try_eviction(kafka, "events-0")?.require_success("the eviction").map(drop)
     })
+}
+
+/// Waits until a command, which may fail, prints the first pattern of a page or section.
+fn expect_sample(kafka: &KafkaPods<'_>, link: &str, run: impl Fn() -> Result<ProcessOutput>) -> Result<()> {
+    let page = read_page(link)?;
+    let pattern = code_blocks(&page).iter().find_map(|block| block.pattern).context("the page has no pattern")?;
+    kafka.context.eventually(&format!("{link} shows the real output"), || check_output(pattern, &run()?.output()))
 }
 
 fn one_more_node(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {

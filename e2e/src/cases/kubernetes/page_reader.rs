@@ -3,8 +3,8 @@
 //! | block | what happens |
 //! |---|---|
 //! | `sh` | The commands must succeed. If the paragraph before them has "Repeat", they may fail for some time |
-//! | `text` | The commands before it must print these lines in this order. `...` stands for any text |
-//! | `yaml` | Its keys replace those in the settings of the cluster `events` |
+//! | its pattern, or else its sample | The commands must print these lines in this order |
+//! | `yaml` | If it is marked as an edit, its keys replace those in the settings of the cluster `events` |
 
 use std::fmt::Write;
 use std::fs;
@@ -12,17 +12,16 @@ use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use regex::Regex;
 use serde_json::json;
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::network::NODE_IP;
+use crate::manual::{check_output, code_blocks};
+pub(super) use crate::manual::{read_page, split_page};
 use crate::process::{output_of, run_command};
 use crate::repository;
-
-/// The comment directly before a block that no case runs, with the reason.
-const NOT_RUN: &str = "<!-- not run by the test: ";
 
 /// The images of the test cluster, and their names in the pages.
 const IMAGES: [(&str, &str); 3] = [
@@ -78,20 +77,17 @@ impl<'a> PageReader<'a> {
 
     pub(super) fn follow_text(&self, text: &str) -> Result<()> {
         let text = text.replace("kafka.events", &format!("{}.events", self.kafka.namespace));
-        // Text and blocks alternate.
-        let parts: Vec<&str> = text.split("```").collect();
-        let mut blocks = parts.as_chunks::<2>().0.iter().peekable();
-        while let Some([before, block]) = blocks.next() {
-            let want = blocks.next_if(|[_, next]| next.starts_with("text\n")).and_then(|[_, next]| next.get(5..));
-            let (want, paragraph) = (want.unwrap_or_default(), before.trim_end().rsplit("\n\n").next().unwrap_or(""));
-            match block.split_once('\n') {
-                _ if paragraph.trim_start().starts_with(NOT_RUN) => {}
-                Some(("sh", commands)) if paragraph.contains("Repeat") => {
-                    self.kafka.context.eventually(paragraph, || self.run(commands, want))?;
+        for block in code_blocks(&text) {
+            let run = || self.run(block.code, block.expected_output());
+            match block.language {
+                _ if block.is_marked("not run by the test:") => {}
+                "sh" if block.introduction.contains("Repeat") => {
+                    self.kafka.context.eventually(block.introduction, run)?;
                 }
-                Some(("sh", commands)) => self.run(commands, want)?,
-                Some(("yaml", keys)) => self.edit_settings(keys)?,
-                _ => bail!("want a block of sh, of its output, or of yaml; found {block}"),
+                "sh" => run()?,
+                "yaml" if block.is_marked("not values: an edit of the settings") => self.edit_settings(block.code)?,
+                "yaml" | "text" | "properties" => {}
+                other => bail!("want a block of sh, yaml, text or properties; found {other:?}"),
             }
         }
         Ok(())
@@ -110,10 +106,7 @@ impl<'a> PageReader<'a> {
         let finished = run_command(&mut bash)?;
         self.kafka.context.note(format_args!("{commands}{}", finished.output()));
         let output = finished.require_success(commands)?.output();
-        let lines = regex::escape(want.trim_end()).replace(r"\.\.\.", ".*").replace('\n', r"(.|\n)*");
-        let is_printed = Regex::new(&format!(r"\b{lines}"))?.is_match(&output);
-        ensure!(want.is_empty() || is_printed, "want these lines:\n{want}found:\n{output}");
-        Ok(())
+        check_output(want, &output)
     }
 
     /// kcat runs outside the pods, so the names of Kubernetes are in its file of hosts.
@@ -140,23 +133,4 @@ impl<'a> PageReader<'a> {
         let patch = json!({"data": {"cluster.yaml": format!("{others}{keys}")}});
         self.kafka.kubectl(&["patch", "configmap", "events", "-p", &patch.to_string()]).map(drop)
     }
-}
-
-/// The text of a page below `docs`. A link such as `install.md#Uninstall` selects one section of the second or third level.
-pub(super) fn read_page(link: &str) -> Result<String> {
-    let (page, heading) = link.split_once('#').unwrap_or((link, ""));
-    let text = fs::read_to_string(repository().join("docs").join(page)).context(page.to_owned())?;
-    if heading.is_empty() {
-        return Ok(text);
-    }
-    let mut sections = text.split("\n## ").flat_map(|section| [section].into_iter().chain(section.split("\n### ")));
-    let section = sections.find(|section| section.lines().next() == Some(heading));
-    section.map(str::to_owned).with_context(|| format!("{page} has no section {heading:?}"))
-}
-
-/// The texts of a page in docs before and after a heading.
-pub(super) fn split_page(page: &str, heading: &str) -> Result<(String, String)> {
-    let text = read_page(page)?;
-    let (before, after) = text.split_once(heading).with_context(|| format!("{page} has no heading {heading:?}"))?;
-    Ok((before.to_owned(), after.to_owned()))
 }

@@ -52,9 +52,9 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     check(&confirmed, 2, "events-1 has the only replica of single-0")?;
     kafka.context.verify("no refusal has deleted the disk", disk_id(kafka, "events-1")? == old_id)?;
     reader.run(&topics_command("--delete --topic single"), "")?;
-    let (steps, _) = split_page("how-to/replace-a-disk.md", "## What the command checks")?;
+    let (steps, _) = split_page("how-to/replace-a-disk.md", "## Move a node")?;
     // The reader expects blocks without the indentation of a list.
-    reader.follow_text(&steps.replace("\n   ", "\n").replace("3f2a91c2", &old_id))?;
+    reader.follow_text(&steps.replace("\n   ", "\n").replace("7b3d358f", &old_id))?;
     let new_id = disk_id(kafka, "events-1")?;
     check(&confirmed, 0, "replaced already")?;
     kafka.context.verify("the new disk stays", new_id != old_id && disk_id(kafka, "events-1")? == new_id)?;
