@@ -124,9 +124,28 @@
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
   want: {Service/events-2-external/spec/ports: [{name: out, port: 443, targetPort: 9094}]}
-- {values: {external: {listener: CLIENT, type: LoadBalancer}}, warning: want an advertisedHost}
-- {values: {external: {listener: CLIENT}}, warning: 'want advertisedPort: "{30100+nodeId}"'}
-- {values: {external: {type: LoadBalancer}}, warning: "external, without external.listener"}
+- {values: {external: {listener: CLIENT, type: LoadBalancer}}, refusal: want an advertisedHost}
+- {values: {external: {type: LoadBalancer}}, refusal: external has no effect}
+- {values: {external: {loadBalancerClass: internal}}, refusal: which opens a port on each machine}
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}-external.prod.svc"}]
+  warning: unless its clients can reach events-0-external.prod.svc
+- values:
+    external: {listener: OUT}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com}]
+  refusal: 'or advertisedPort: "{30100+nodeId}"'
+- values:
+    external: {listener: OUT, type: LoadBalancer, annotations: {address: "192.0.2.{41+nodeId}"}, bootstrap: {host: 192.0.2.40}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "192.0.2.{41+nodeId}"}]
+  warning: external.annotations.address, for the bootstrap address
+- values:
+    settings: {authorizer: none}
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", clientAuth: none}]
+  note: listener OUT is exposed without authentication
+- {values: {settings: {certificates: {node: {source: {secret: {name: a}}}}}}, note: only if your certificate "node" contains}
+- {values: {settings: {certificates: {node: {source: null}}}}, refusal: /settings/certificates/node/source}
 - values:
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com}]
@@ -237,7 +256,7 @@
 - values:
     external: {listener: OUT, ingress: {enabled: true}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
-  warning: it opens a second way to the brokers
+  refusal: would let clients bypass external.ingress
 - values:
     external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
@@ -259,6 +278,7 @@
 - {denied: true, listener: {securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}, settings: {superUsers: ["User:CN=admin"]}}
 - {denied: false, listener: {securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}, settings: {superUsers: ["User:admin"]}}
 - {denied: true, listener: {}, settings: {clients: {allow: [{namespace: a, serviceAccount: b, produce: null}]}}}
+- {denied: true, listener: {advertisedHost: "{pod}.example.com"}, settings: {}}
 - {denied: false, listener: {}, settings: {clients: {allow: [{namespace: a, serviceAccount: b, produce: [a]}]}}}
 - {values: {settings: {clients: {allow: null}}}, note: Kafka denies all clients of listener CLIENT}
 - {values: {settings: {clients: {allow: null}}}, want: {ConfigMap/events/kind: ConfigMap}}

@@ -36,6 +36,7 @@ nameOverride: ""
 fullnameOverride: ""
 
 # For all objects. The labels also go on the pods.
+# The chart sets app, pool, broker, controller, and app.kubernetes.io/name, instance and managed-by itself.
 commonLabels: {}
 commonAnnotations: {}
 # For the ConfigMap with the settings, such as kraftlet.dev/accept.
@@ -128,6 +129,7 @@ networkPolicy:
   # For a namespace that denies egress. The pods may then connect only to DNS, each other, the signer, and what the next two values allow.
   egress: false
   # The ports of the API server, at any address. To allow only its addresses, set [] here and add a rule to extraEgress.
+  # A key without a value gives the default.
   apiServerPorts: [443, 6443, 8443, 16443]
   # Further rules, as for tiered storage or an OAuth server.
   extraEgress: []

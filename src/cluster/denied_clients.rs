@@ -36,8 +36,9 @@ pub(crate) fn denied_clients(cluster: &Cluster) -> Vec<Finding> {
 fn expects_clients(cluster: &Cluster, listener: &Listener) -> bool {
     let has_pods = cluster.clients.as_ref().is_some_and(|policy| !policy.namespaces().is_empty());
     let has_client_ca = cluster.certificate(listener).is_some_and(|one| !one.trust_anchor_files.is_empty());
+    let is_external = listener.advertised_host != cluster.templates.host;
     let has_only_subjects = listener.client_auth == ClientAuth::Required && !listener.security_protocol.has_sasl();
-    listener.is_for_clients() && (!has_only_subjects || has_pods || has_client_ca)
+    listener.is_for_clients() && (!has_only_subjects || has_pods || has_client_ca || is_external)
 }
 
 /// Whether a client of the listener can be one of these principals (`DefaultKafkaPrincipalBuilder`).
@@ -62,9 +63,8 @@ fn describe(listener: &Listener) -> String {
         "principal: 'User:ANONYMOUS'"
     };
     format!(
-        "Kafka denies all clients of listener {}, unless you create ACLs with its tools; want `clients: {{allow: \
-         [{{{client}, produce: [TOPIC], consume: [TOPIC], groups: [GROUP]}}]}}` in the settings, or `authorizer: none` to \
-         let all clients do everything",
+        "without ACLs, Kafka denies all clients of listener {}; want an entry of clients.allow such as {{{client}, \
+         produce: [TOPIC], consume: [TOPIC], groups: [GROUP]}}, or `authorizer: none`",
         listener.name
     )
 }

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::settings_changes::{assert_refused, commit, config_map, update};
+use crate::settings_changes::{commit, config_map, update};
 
 fn pools(first_pool: &str, second_from: u32) -> String {
     format!(
@@ -22,7 +22,8 @@ async fn node_ids_end_before_the_next_pool() {
         commit("", &pools("replicas: 3", first)).await.unwrap();
     }
     for (pool, first) in [("replicas: 3", 0), ("replicas: 3", 2), ("replicas: 3, nodeIds: {last: 100}", 100)] {
-        assert_refused("", &pools(pool, first), "overlap").await;
+        let refusal = commit("", &pools(pool, first)).await.unwrap_err();
+        assert!(refusal.contains("overlap"), "{refusal}");
     }
 }
 
@@ -56,6 +57,7 @@ async fn principal_that_the_pods_do_not_get_is_a_warning() {
 async fn webhook_warns_of_clients_without_any_acl() {
     let found = warnings("clients: {allow: [{namespace: shop, serviceAccount: web}]}").await;
     assert!(found.contains("Kafka denies all clients of listener CLIENT"), "{found}");
+    assert!(found.contains("`authorizer: none` [RightsNotInForce]"), "{found}");
 }
 
 #[tokio::test]

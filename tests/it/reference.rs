@@ -123,15 +123,21 @@ fn chart_has_the_schema_of_the_reference() {
 /// A list or a map is null after its last entry was deleted. The chart removes such keys from the settings.
 fn allow_keys_without_entries(keys: &mut serde_json::Map<String, Value>, definitions: &mut Value) {
     definitions["ClientSettings"].as_object_mut().unwrap().remove("required");
-    let maps = ["AgentSettings", "CertificateSettings", "MembershipSettings", "PropertiesByRole", "QuorumSettings"];
-    for name in maps.into_iter().chain(["Source", "StorageSettings"]) {
+    for name in [
+        "AgentSettings",
+        "CertificateSettings",
+        "MembershipSettings",
+        "PropertiesByRole",
+        "QuorumSettings",
+        "StorageSettings",
+    ] {
         definitions[name]["type"] = json!(["object", "null"]);
     }
 
     let mappings = definitions.as_object_mut().unwrap().values_mut();
     let nested = mappings.filter_map(|mapping| mapping.get_mut("properties")?.as_object_mut()).flatten();
     for (key, field) in nested.chain(keys) {
-        let is_required = ["listeners", "for", "roles"].contains(&key.as_str());
+        let is_required = ["listeners", "for", "roles", "logDirs"].contains(&key.as_str());
         if !is_required && matches!(field.get("type").and_then(Value::as_str), Some("array" | "object")) {
             field["type"] = json!([field["type"], "null"]);
         }

@@ -101,7 +101,12 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     chart.verify_example("no values", "{}")?;
     for entry in fs::read_dir(repository().join("manifests/kafka/examples"))? {
         let file = entry?.path();
-        chart.verify_example(&file.display().to_string(), &fs::read_to_string(&file)?)?;
+        let mut values = fs::read_to_string(&file)?;
+        // The guide gives the clients their ACLs before it applies such an example.
+        if values.contains("\nexternal:") {
+            values += "settings: {clients: {allow: [{principal: 'User:CN=billing', consume: [orders]}]}}";
+        }
+        chart.verify_example(&file.display().to_string(), &values)?;
     }
     for (values, want) in REFUSED {
         chart.verify_refusal(values, want)?;
@@ -171,7 +176,7 @@ impl KafkaChart<'_> {
         let common = defaults.replace(": []\n", ":\n").replace(": {}\n", ":\n");
         let in_pool = "pools: [{roles: [broker, controller], env: null, podLabels: null, resources: {limits: null}}]";
         let in_settings = "settings: {agent: null, clients: null, properties: null, scramUsers: null, superUsers: null, \
-                           storage: null, quorum: null, certificates: {node: {names: null, source: null}}}";
+                           storage: null, quorum: null, certificates: {node: {names: null, trust: null}}}";
 
         let want = self.render("{}")?;
         for values in [common.as_str(), in_pool, in_settings] {

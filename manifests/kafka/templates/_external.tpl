@@ -30,7 +30,7 @@
   {{- $external := .Values.external }}
   {{- $addresses := list }}
   {{- with $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
-    {{- $host := .advertisedHost | default $.Values.settings.host | default "{pod}.{service}.{namespace}.svc.{clusterDomain}" }}
+    {{- $host := .advertisedHost | default $.Values.settings.host | default "" }}
     {{- $port := toString (.advertisedPort | default .port) | nospace }}
     {{- range include "kraftlet.kafka.externalBrokers" $ | fromJsonArray }}
       {{- $address := dict "name" .pod "pool" .statefulSet "variables" . "nodePort" (add $external.firstNodePort .nodeId) }}
@@ -61,7 +61,7 @@ for all brokers, such as the one for an internal load balancer. */ -}}
 {{- define "kraftlet.kafka.externalMetadata" }}
   {{- $annotations := dict }}
   {{- range $key, $text := .annotations }}
-    {{- if or $.address.pool (not (regexMatch `\{[-+* \w]*(pod|statefulSet|ordinal|nodeId)` $text)) }}
+    {{- if or $.address.pool (not (include "kraftlet.kafka.isForOneBroker" $text)) }}
       {{- $_ := set $annotations $key (include "kraftlet.kafka.expand" (dict "text" $text "broker" $.address.variables)) }}
     {{- end }}
   {{- end }}
@@ -80,6 +80,11 @@ annotations:
   kraftlet.dev/serves: pod/{{ .address.name }}
   {{- end }}
   {{- include "kraftlet.kafka.annotations" (list .root $annotations $ofBootstrap) | nindent 2 }}
+{{- end }}
+
+{{- /* Prints "true" if a text has a variable that the bootstrap address lacks. */ -}}
+{{- define "kraftlet.kafka.isForOneBroker" }}
+  {{- if regexMatch `\{[-+* \w]*(pod|statefulSet|ordinal|nodeId)` . }}true{{ end }}
 {{- end }}
 
 {{- /* The brokers that get an external Service. The keys of each are variables of the settings' templates. */ -}}

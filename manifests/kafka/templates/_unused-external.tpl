@@ -4,8 +4,8 @@
     {{- $bootstrap := .bootstrap | default dict }}
     {{- if .listener }}
       {{- include "kraftlet.kafka.unreachableAddresses" $ }}
-    {{- else if or (ne .type "NodePort") .annotations .externalTrafficPolicy .loadBalancerSourceRanges $bootstrap.host (include "kraftlet.kafka.externalProxy" $) }}
-external, without external.listener
+    {{- else if $bootstrap.host }}
+external.bootstrap, without external.listener
     {{- end }}
     {{- if and (or (ne (int .firstNodePort) 30100) .lastNodePort $bootstrap.nodePort) (not (and .listener (eq .type "NodePort"))) }}
 external.firstNodePort, external.lastNodePort and external.bootstrap.nodePort, without node ports
@@ -18,6 +18,13 @@ external.externalTrafficPolicy, with external.type ClusterIP
     {{- end }}
     {{- if and (or $bootstrap.nodePort $bootstrap.annotations) (not $bootstrap.host) }}
 external.bootstrap, without external.bootstrap.host
+    {{- end }}
+    {{- if and $bootstrap.host (eq .type "LoadBalancer") }}
+      {{- range $key, $text := .annotations }}
+        {{- if and (include "kraftlet.kafka.isForOneBroker" $text) (not (hasKey ($bootstrap.annotations | default dict) $key)) }}
+external.annotations.{{ $key }}, for the bootstrap address, because it differs between brokers; want its value in external.bootstrap.annotations
+        {{- end }}
+      {{- end }}
     {{- end }}
     {{- range $key, $proxy := pick . "ingress" "route" }}
       {{- if and (or .className .annotations) (not .enabled) }}
@@ -48,9 +55,7 @@ external.{{ $key }}, without external.{{ $key }}.enabled
   {{- if $internal }}
 external.listener, unless its clients can reach {{ $internal.host }}, an address inside Kubernetes; want an advertisedHost in listener {{ $listener.name }}
   {{- end }}
-  {{- if and $proxy (ne $external.type "ClusterIP") }}
-external.type {{ $external.type }}, for the clients of {{ $proxy }}, and it opens a second way to the brokers; want ClusterIP
-  {{- else if and $mapped (eq $external.type "NodePort") }}
+  {{- if and $mapped (eq $external.type "NodePort") }}
 external.firstNodePort, unless a proxy maps the advertised port {{ $mapped.port }} of {{ $mapped.name }} to its node port {{ $mapped.nodePort }}; without one, want advertisedPort: "{ {{- int $external.firstNodePort }}+nodeId}"
   {{- end }}
   {{- if and (has $proxy (list "external.ingress" "external.route")) (not $listener.advertisedPort) (ne (int $listener.port) 443) }}

@@ -74,9 +74,9 @@ pub(super) fn scram_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>
         return Vec::new();
     }
     vec![without_effect(
-        "scramUsers has no effect after the first start of the cluster: a removed user can still log in, and an added \
-         one cannot; in a broker's pod, run /run/kraftlet/kafka configs --alter --user NAME with --add-config \
-         'SCRAM-SHA-512=[password=PASSWORD]' or --delete-config SCRAM-SHA-512",
+        "scramUsers has no effect after the first start, also for a removed user; in a broker's pod, run \
+         /run/kraftlet/kafka configs --alter --user NAME with --add-config 'SCRAM-SHA-512=[password=…]' or \
+         --delete-config SCRAM-SHA-512",
     )]
 }
 

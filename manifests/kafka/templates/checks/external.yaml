@@ -6,10 +6,25 @@
 {{- if and $external.listener (not $listener) }}
   {{- fail (printf "external.listener is %s; want a listener for clients in settings.listeners or extraListeners" $external.listener) }}
 {{- end }}
-{{- if and $listener $external.loadBalancerSourceRanges (ne $external.type "LoadBalancer") }}
+{{- if and (not $listener) (or (ne $external.type "NodePort") $external.annotations $external.externalTrafficPolicy $proxy) }}
+  {{- fail "external has no effect without external.listener; want that, or no other key of external to delete its Services" }}
+{{- end }}
+
+{{- /* These would open a way to the brokers that the values do not seem to intend. */}}
+{{- if and $listener (not $listener.advertisedHost) (not .Values.settings.host) }}
+  {{- fail (printf "external.listener %s advertises an address inside Kubernetes; want an advertisedHost that its clients can resolve" $listener.name) }}
+{{- end }}
+{{- if and $proxy (ne $external.type "ClusterIP") }}
+  {{- fail (printf "external.type %s would let clients bypass %s; want ClusterIP" $external.type $proxy) }}
+{{- end }}
+{{- if and $external.loadBalancerClass (eq $external.type "NodePort") }}
+  {{- fail "external.loadBalancerClass has no effect with external.type NodePort, which opens a port on each machine; want LoadBalancer" }}
+{{- end }}
+{{- if and $external.loadBalancerSourceRanges (ne $external.type "LoadBalancer") }}
   {{- fail (printf "external.loadBalancerSourceRanges keeps no client out with external.type %s; want LoadBalancer, or networkPolicy.clients" $external.type) }}
 {{- end }}
-{{- if and $listener (has $proxy (list "external.ingress" "external.route")) (not (include "kraftlet.kafka.externalCertificate" .)) }}
+
+{{- if and (has $proxy (list "external.ingress" "external.route")) (not (include "kraftlet.kafka.externalCertificate" .)) }}
   {{- fail (printf "listener %s has the securityProtocol %s; want SSL or SASL_SSL, because %s selects the broker by the name in the TLS handshake" $listener.name $listener.securityProtocol $proxy) }}
 {{- end }}
 
