@@ -313,14 +313,14 @@
     POD/spec/containers/0/env/1/value: -Da=b
     POD/spec/containers/0/env/5/value: >-
       -name kafkaServer -loggc -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
-      -Dsun.net.inetaddr.ttl=1 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/run/kraftlet/jmx-agent.jar=9404:/run/kraftlet/jmx-rules.yaml
+      -Dsun.net.inetaddr.ttl=3 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/run/kraftlet/jmx-agent.jar=9404:/run/kraftlet/jmx-rules.yaml
     POD/spec/initContainers/0/env/8: {name: KRAFTLET_JMX_EXPORTER, value: /usr/share/kraftlet}
 - values: {metrics: {jmx: true}, image: {repository: team/kafka-with-jmx}}
   want:
     POD/spec/containers/0/env/1/value: ""
     POD/spec/containers/0/env/5/value: >-
       -name kafkaServer -loggc -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
-      -Dsun.net.inetaddr.ttl=1 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml
+      -Dsun.net.inetaddr.ttl=3 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml
     POD/spec/initContainers/0/env/8: null
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}]}
   want: {POD/spec/containers/0/env/1/value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}

@@ -16,7 +16,7 @@ spec:
     image: localhost/apache/kafka:4.4.0
     imagePullPolicy: Never
     command: [/opt/java/bin/java, -Xmx160m, -Xms32m, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", -Dkeystore.pkcs12.keyPbeIterationCount=1,
-              -Dsun.net.inetaddr.ttl=1, "-Dlog4j2.configurationFile=/opt/kafka/config/log4j2.properties", -cp, "/opt/kafka/libs/*:/opt/tests/clients.jar",
+              -Dsun.net.inetaddr.ttl=3, "-Dlog4j2.configurationFile=/opt/kafka/config/log4j2.properties", -cp, "/opt/kafka/libs/*:/opt/tests/clients.jar",
               LoadClient, /load/load.properties, load, "50", /tmp/load.tsv]
     volumeMounts:
     - {name: load, mountPath: /load, readOnly: true}

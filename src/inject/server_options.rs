@@ -26,8 +26,11 @@ const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
 const MEMORY_OPTION: &str = "-XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT)";
 
 /// By default, the JVM keeps the address of a deleted pod for 30 s, and writes with `acks=all` wait while a follower dials it.
+/// The preStop hook of the next pod takes longer than these 3 s. With less, slow DNS makes a healthy broker miss its
+/// heartbeats after a change of the quorum's leader.
+///
 /// The security property `networkaddress.cache.ttl` takes precedence (`sun.net.InetAddressCachePolicy`).
-pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=1";
+pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=3";
 
 /// Where users put system properties.
 const OPTION_VARIABLES: [&str; 4] = [KAFKA_OPTS, "KAFKA_JVM_PERFORMANCE_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];

@@ -140,7 +140,7 @@ fn dns_cache_is_short_unless_the_user_may_have_set_it() {
         let variables =
             injected_variables(&with_kafka_field(&fixture("openshift-no-user"), &format!("env: [{variable}]")));
         let arguments = find(&variables, "name", "EXTRA_ARGS")["value"].as_str().unwrap();
-        assert_eq!(arguments.ends_with(" -Dsun.net.inetaddr.ttl=1"), want, "{variable}");
+        assert_eq!(arguments.ends_with(" -Dsun.net.inetaddr.ttl=3"), want, "{variable}");
     }
 }
 

@@ -26,7 +26,7 @@ spec:
         # With this jar, a Java client loads each new certificate while it runs.
         - {name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}
         # By default, the JVM keeps the former address of a restarted broker for 30 s.
-        - {name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=1}
+        - {name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=3}
         command: [bash, -ec]
         args:
         - |
