@@ -162,8 +162,9 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
         if commit.is_revert {
             return Ok(());
         }
-        // Every change of a cluster with external names gets this warning.
-        let mut warnings = String::from_iter(warnings.lines().filter(|line| !line.contains("the signer refuses")));
+        // Every change of a cluster with external names gets these warnings.
+        let is_usual = |line: &str| line.contains("the signer refuses") || line.contains("denies all clients");
+        let mut warnings = String::from_iter(warnings.lines().filter(|line| !is_usual(line)));
         warnings += &effect_rule::known_as_unused(&self.settled);
         let values = self.release.git.values.clone();
         for (index, change) in commit.changes.iter().enumerate() {
