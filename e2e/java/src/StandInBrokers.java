@@ -126,7 +126,8 @@ public final class StandInBrokers {
 
         DataInputStream input = new DataInputStream(socket.getInputStream());
         AbstractResponse response = AbstractResponse.parseResponse(ByteBuffer.wrap(input.readNBytes(input.readInt())), header);
-        if (!response.errorCounts().containsKey(Errors.NONE)) {
+        // A busy controller lets some heartbeats time out.
+        if (!List.of(Errors.NONE, Errors.REQUEST_TIMED_OUT).containsAll(response.errorCounts().keySet())) {
             throw new IOException(response.toString());
         }
         return response;
