@@ -268,9 +268,10 @@ fn webhook_warns_when_settings_are_applied() {
     }});
     let warnings = inject::plan_unrequested(&inject::parse_review(review.to_string().as_bytes()).unwrap()).warnings;
     // The JAAS line may be in a variable of the pod.
-    let [value, principal] = warnings.as_slice() else { panic!("{warnings:#?}") };
+    let [value, principal, clients] = warnings.as_slice() else { panic!("{warnings:#?}") };
     assert!(value.starts_with("init will refuse: num.partitions (settings properties.all)"), "{value}");
     assert!(principal.ends_with("[NodePrincipalDenied]"), "{principal}");
+    assert!(clients.starts_with("without ACLs, Kafka denies all clients of listener CLIENT"), "{clients}");
 }
 
 #[test]
