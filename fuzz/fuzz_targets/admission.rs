@@ -1,6 +1,7 @@
 //! Parses admission reviews and manifests, and plans the injection. A patched pod must need no further patch.
 #![no_main]
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use kraftlet::manifest::{InjectionRefusal};
@@ -36,7 +37,9 @@ fuzz_target!(|bytes: &[u8]| {
 fn plan_injection(request: &AdmissionRequest) -> Result<InjectionPlan, InjectionRefusal> {
     let config = InjectionConfig { image: "kraftlet".to_owned(), signer_ca: Some("PEM".to_owned()) };
     if let Ok(before) = manifest::parse_settings(&request.old_object) {
-        inject::ChangeReview::new(&before, &request.old_object, &request.object, &request.namespace)?.decide(None)?;
+        let now = manifest::parse_settings(&request.object)?;
+        let config_maps = [&request.old_object, &request.object];
+        inject::ChangeReview::new(&before, now, config_maps, &request.namespace, &BTreeMap::new()).decide(None)?;
     }
     match inject::requested_injection(request)? {
         InjectionRequest::NotRequested => Ok(InjectionPlan::default()),
