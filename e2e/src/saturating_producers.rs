@@ -38,7 +38,6 @@ pub enum ProducerMode {
 
 const CLASS: &str = "SaturatingProducers";
 pub const TOPIC: &str = "backfill";
-pub const PRODUCERS: u64 = 200;
 
 impl SaturatingProducers {
     /// Returns the folder with the class.
@@ -52,6 +51,7 @@ impl SaturatingProducers {
         cluster: &TestCluster,
         broker: &TestNode,
         classes: &Path,
+        count: u64,
         place: impl FnOnce(Command) -> Result<Command>,
     ) -> Result<Self> {
         let acks_file = cluster.folder.join("acks");
@@ -61,12 +61,12 @@ impl SaturatingProducers {
 
         let mut java = cluster.release.program_in(classes, CLASS);
         java.arg(broker.run_folder().join("client.properties"));
-        java.args([TOPIC, &PRODUCERS.to_string()]).arg(&acks_file);
+        java.args([TOPIC, &count.to_string()]).arg(&acks_file);
         let producers = Self { process: ChildProcess::start(CLASS, &mut place(java)?, &log)?, acks_file };
 
         wait::until("the producers are connected", || {
             let counters = producers.counters()?;
-            wait::holds(counters.connected >= 3 * PRODUCERS, || format!("{counters:?}"))
+            wait::holds(counters.connected >= 3 * count, || format!("{counters:?}"))
         })?;
         Ok(producers)
     }

@@ -10,8 +10,10 @@ use crate::cluster::TestCluster;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::process::run_command;
-use crate::saturating_producers::{PRODUCERS, ProducerMode, SaturatingProducers, TOPIC};
+use crate::saturating_producers::{ProducerMode, SaturatingProducers, TOPIC};
 use crate::{tls, wait};
+
+const PRODUCERS: u64 = 200;
 
 /// The period of the injected readiness probe. All probes together last longer than any silence that the agent tolerates.
 const PROBE_PERIOD: Duration = Duration::from_secs(5);
@@ -31,7 +33,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     cluster.start_sidecars()?;
     let api = ApiStandIn::start(&cluster)?;
     let classes = SaturatingProducers::compile(&context.testbed.cache, &cluster)?;
-    let producers = SaturatingProducers::start(&cluster, cluster.first_broker()?, &classes, Ok)?;
+    let producers = SaturatingProducers::start(&cluster, cluster.first_broker()?, &classes, PRODUCERS, Ok)?;
 
     for mode in [ProducerMode::AcksOne, ProducerMode::AcksAll] {
         // With acks=1, followers may fall out of sync.

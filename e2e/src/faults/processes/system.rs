@@ -53,6 +53,9 @@ pub struct ProcessSystem {
 /// Each disk is a tmpfs, so that it can be filled. An hour of records takes 20 MB, and a minute of saturation 100 MB on two cores.
 const DISK_OPTIONS: &str = "size=1g";
 
+/// With more, a write can wait for longer than the 5 s after which the client of the history gives it up.
+const PRODUCERS: u64 = 50;
+
 const SYNC_PAUSE: Duration = Duration::from_millis(200);
 const PROBE_PAUSE: Duration = Duration::from_secs(1);
 
@@ -181,8 +184,13 @@ impl ProcessSystem {
         }
 
         let place = |java: Command| self.kubelet.machines.command(CLIENTS, &java);
-        let started =
-            SaturatingProducers::start(&self.kubelet.cluster, self.first_broker()?, &self.producer_classes, place)?;
+        let started = SaturatingProducers::start(
+            &self.kubelet.cluster,
+            self.first_broker()?,
+            &self.producer_classes,
+            PRODUCERS,
+            place,
+        )?;
         producers.insert(started).set_mode(ProducerMode::AcksAll)
     }
 
