@@ -1,4 +1,4 @@
-//! Times the commit of a property and of a right beside a rolling restart of the same pods, under load.
+//! Times the commit of a property and of a right beside rolling restarts of the same pods, under load.
 
 use std::time::Instant;
 
@@ -35,9 +35,19 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     let mut restart = CommandCost::default();
     restart.measure(kafka, &["restart"])?;
+    kafka.upgrade_chart(&["minReadySeconds: 60"])?;
+    let mut paused = CommandCost::default();
+    for _ in 0..kafka.context.testbed.size(1, ROUNDS) {
+        paused.measure(kafka, &["restart"])?;
+    }
     kafka.end_load(true)?;
 
-    for (name, cost) in [("a property", &property), ("a right", &right), ("restart", &restart)] {
+    for (name, cost) in [
+        ("a property", &property),
+        ("a right", &right),
+        ("restart", &restart),
+        ("restart, minReadySeconds 60", &paused),
+    ] {
         cost.report(kafka, name);
     }
     let figures = [
