@@ -182,13 +182,16 @@ impl OwnTopics {
         partitions
     }
 
-    /// Partitions with followers in sync, spread evenly over all topics.
+    /// Partitions with followers in sync, spread evenly over their leaders.
     fn progress_sample(&self) -> impl Iterator<Item = SampledPartition> {
         let all =
             self.topics.values().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
-        let replicated = all.filter(|(_, partition)| partition.isr.len() > 1);
-        let step = replicated.clone().count().div_ceil(MAX_SAMPLED_PARTITIONS).max(1);
-        replicated.step_by(step).filter_map(|(topic, partition)| {
+        let mut replicated = Vec::from_iter(all.filter(|(_, partition)| partition.isr.len() > 1));
+        // Kafka assigns leaders in turn, so every third partition of a topic may have the same one.
+        replicated.sort_by_key(|(_, partition)| partition.leader);
+
+        let step = replicated.len().div_ceil(MAX_SAMPLED_PARTITIONS).max(1);
+        replicated.into_iter().step_by(step).filter_map(|(topic, partition)| {
             let name = (topic.name.clone(), partition.index);
             Some(SampledPartition { name, leader: partition.leader?, in_sync: partition.isr.clone() })
         })
@@ -267,6 +270,20 @@ mod tests {
             assert_eq!(own.coverage == TopicCoverage::Unknown, change == MetadataChange::Unknown, "{change:?}");
             assert_eq!(Vec::from_iter(own.outdated.topics), topics, "{change:?}");
         }
+    }
+
+    #[test]
+    fn sample_of_a_large_topic_has_each_leader() {
+        let all = [1, 2, 3];
+        let in_turn = |index| TopicPartitionInfo { leader: Some(node(index % 3 + 1)), ..partition(index, &all, &all) };
+        let partitions = (0..1500).map(in_turn).collect();
+        let mut topics = own_topics();
+        topics.set_topic(ORDERS, TopicDescription { name: "orders".to_owned(), partitions });
+
+        let sample = topics.evaluate(&[], at(0)).progress_sample;
+
+        let led_by = |broker| sample.iter().filter(|partition| partition.leader == node(broker)).count();
+        assert_eq!(all.map(led_by), [167, 167, 166]);
     }
 
     #[test]
