@@ -33,6 +33,8 @@ pub struct PeerLink {
 pub struct PeerLinks {
     pub own: BTreeMap<NodeId, PeerLink>,
     pub of_peers: BTreeMap<NodeId, Vec<PeerLink>>,
+    /// Whether a check of progress had no result yet when `own` was collected.
+    pub is_progress_pending: bool,
 }
 
 /// What a peer is needed for.

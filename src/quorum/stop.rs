@@ -95,7 +95,7 @@ impl StopInputs<'_> {
         // A voter of a static quorum keeps its vote until after its removal.
         removal_blockers.extend(self.quorum_blocker().filter(|_| removal_blockers.is_empty()));
         StopDecision {
-            blockers: self.blockers(),
+            blockers: self.blockers().into_iter().chain(self.progress_blocker()).collect(),
             notes: self.quorum_note().into_iter().chain(partitions.iter().flat_map(|isr| isr.notes())).collect(),
             removal_blockers,
             may_stop_with: partitions.iter().flat_map(|isr| &isr.may_stop_with).copied().collect(),
@@ -122,6 +122,11 @@ impl StopInputs<'_> {
             ([only], Some(message)) if only.reason == Reason::IsrNotObserved => not_observable(message),
             _ => blockers,
         }
+    }
+
+    fn progress_blocker(&self) -> Option<StopFinding> {
+        let message = "it is not known yet whether the other replicas copy records; ask again in a few seconds";
+        self.links.is_progress_pending.then(|| StopFinding::new(Reason::PeerNotQueried, message))
     }
 
     /// A node may still have the lost records, and would delete them at its next start.

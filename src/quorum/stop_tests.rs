@@ -264,6 +264,16 @@ fn broker_that_leaves_waits_for_its_last_replica() {
 }
 
 #[test]
+fn pending_check_of_progress_blocks_a_stop() {
+    let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
+    evaluator.partitions = Some(in_sync(&[101, 102, 103]));
+    for (is_progress_pending, want) in [(false, vec![]), (true, vec!["PeerNotQueried"])] {
+        let links = PeerLinks { is_progress_pending, ..PeerLinks::default() };
+        assert_eq!(reasons(&StopInputs { links: &links, ..stop_inputs(&evaluator) }).0, want);
+    }
+}
+
+#[test]
 fn missing_or_old_observations_block_a_stop() {
     let nothing = QuorumEvaluator::new(node_config(101));
     assert_eq!(reasons(&stop_inputs(&nothing)).0, ["QuorumNotObserved", "IsrNotObserved"]);

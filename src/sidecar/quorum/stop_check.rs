@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::base::{Reason, steady_now};
+use crate::base::steady_now;
 use crate::cluster::ClusterNode;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
 use crate::quorum::{
     JointStop, NodeConfig, PeerLinks, PeerPresences, PeerShutdown, PeerShutdownPhase, QuorumEvaluation,
-    QuorumEvaluator, SampledPartition, ShutdownPhase, StopDecision, StopFinding, StopInputs, UnknownPeer,
+    QuorumEvaluator, SampledPartition, ShutdownPhase, StopDecision, StopInputs, UnknownPeer,
 };
 use crate::sidecar::quorum::peer_queries::{PeerReports, unknown_peer};
 
@@ -23,14 +23,12 @@ pub(crate) struct StopCheck {
     pub shutdown: ShutdownPhase,
     stops: BTreeMap<NodeId, PeerShutdown>,
     pub presences: PeerPresences,
-    links: PeerLinks,
+    pub links: PeerLinks,
     unknown: Vec<UnknownPeer>,
     /// Those of the last query, until the quorum loop has compared them with its own.
     quorums: Option<Vec<(NodeId, QuorumEvaluation)>>,
     /// When the last query of all peers began.
     pub all_queried_at: Option<SystemTime>,
-    /// Whether a check of progress had no result at the end of the last query.
-    pub is_progress_pending: bool,
 }
 
 impl StopCheck {
@@ -44,7 +42,6 @@ impl StopCheck {
             unknown: peers.iter().map(|node| unknown_peer(node, "its agent has not been queried yet")).collect(),
             quorums: None,
             all_queried_at: None,
-            is_progress_pending: false,
         }
     }
 
@@ -111,13 +108,7 @@ impl StopCheck {
             announced_at: self.shutdown.announced_at(),
             now: steady_now(),
         };
-        let mut decision = StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() };
-
-        if self.is_progress_pending {
-            let message = "it is not known yet whether the other replicas copy records; ask again in a few seconds";
-            decision.blockers.push(StopFinding::new(Reason::PeerNotQueried, message));
-        }
-        decision
+        StopDecision { released_at: self.shutdown.released_at(), ..inputs.evaluate() }
     }
 
     /// This node's turn, if it waits to stop and all its peers stop too.

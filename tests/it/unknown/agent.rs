@@ -234,7 +234,7 @@ fn publish(evaluator: &mut QuorumEvaluator, peers: PeerReports, now: SystemTime)
     snapshot.controller = evaluator.controller.clone();
     snapshot.broker = evaluator.broker.clone();
     snapshot.conditions = quorum_conditions(evaluator);
-    let links = PeerLinks { own: peers.links, of_peers: peers.links_of_peers };
+    let links = PeerLinks { own: peers.links, of_peers: peers.links_of_peers, is_progress_pending: false };
     snapshot.stop =
         Some(StopInputs { evaluator, peers: &peers.stops, links: &links, announced_at: None, now }.evaluate());
     snapshot
