@@ -29,7 +29,7 @@ pub(crate) fn encode_list_offsets(partitions: &PartitionSet) -> WireWriter {
 }
 
 /// Leaves out a partition with an error, such as one that was just moved or deleted.
-pub(crate) fn decode_list_offsets(
+pub fn decode_list_offsets(
     mut reader: WireReader<'_>,
     requested: &PartitionSet,
 ) -> Result<LogEndOffsets, ResponseError> {
