@@ -33,8 +33,7 @@ use crate::health::{
 };
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
-use crate::quorum::StopDecision;
-use crate::quorum::{PeerShutdownPhase, REMEDIES};
+use crate::quorum::{PeerShutdownPhase, REMEDIES, StopDecision};
 use crate::state::{LogEnds, MAX_LOG_ENDS_BYTES, RevocationList};
 
 /// The words in a refusal of the webhook by which `doctor` sees that it does not reach an agent. The reason of the refusal

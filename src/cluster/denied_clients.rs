@@ -1,7 +1,7 @@
 //! Warns of listeners on which the authorizer denies every client.
 //!
-//! Most Kafka installations have no authorizer, so their listeners come without ACLs. The notes of the chart have the
-//! same rule (`manifests/kafka/templates/_access.tpl`).
+//! Most Kafka installations have no authorizer, so their listeners come without ACLs. The notes of the chart repeat
+//! the rule (`manifests/kafka/templates/_access.tpl`), also for listeners that expect no clients yet.
 
 use crate::base::{Finding, Reason};
 use crate::cluster::access_rules::{ANONYMOUS, broker_lines, has_own_authorizer, is_open_without_acls};

@@ -114,7 +114,10 @@ fn moved_port(request: &AdmissionRequest) -> Option<u64> {
     let port = external_port_field(&request.old_object)?;
     let is_kept = |field| request.old_object.pointer(field) == request.object.pointer(field);
     let has_moved = external_port_field(&request.object)? != port || !is_kept(port);
-    request.old_object.pointer(port)?.as_u64().filter(|_| has_moved && is_kept("/spec/ports/0/targetPort"))
+    if !has_moved || !is_kept("/spec/ports/0/targetPort") {
+        return None;
+    }
+    request.old_object.pointer(port)?.as_u64()
 }
 
 fn external_port_field(service: &Value) -> Option<&'static str> {

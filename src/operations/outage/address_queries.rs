@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -83,19 +84,21 @@ pub(crate) async fn dial_addresses(cluster: &Cluster, peers: impl Iterator<Item 
             let address = address.map_err(BoundedText::new);
             let listener = listener.name.clone();
             let pod = peer.pod.to_string();
-            dials.push(async move {
-                let result = match address {
-                    Ok(address) => match connect_tcp(&address, deadline).await {
-                        // Slow DNS in this pod shows nothing about the address.
-                        Err(DialError::LookupTimedOut { .. } | DialError::LookupFailed { .. }) => return None,
-                        Err(error) => Err(BoundedText::new(error_chain(&error))),
-                        Ok(stream) => stream.peer_addr().map_err(BoundedText::new),
-                    },
-                    Err(unknown) => Err(unknown),
-                };
-                Some(DialedAddress { listener, pod, result })
-            });
+            dials.push(async move { Some(DialedAddress { listener, pod, result: dial(address, deadline).await? }) });
         }
     }
     run_concurrently(dials.len(), dials).await.into_iter().flatten().collect()
+}
+
+/// Returns where the connection has led, or `None` if DNS is slow in this pod, which shows nothing about the address.
+async fn dial(address: Result<String, BoundedText>, deadline: Instant) -> Option<Result<SocketAddr, BoundedText>> {
+    let address = match address {
+        Ok(address) => address,
+        Err(unknown) => return Some(Err(unknown)),
+    };
+    match connect_tcp(&address, deadline).await {
+        Err(DialError::LookupTimedOut { .. } | DialError::LookupFailed { .. }) => None,
+        Err(error) => Some(Err(BoundedText::new(error_chain(&error)))),
+        Ok(stream) => Some(stream.peer_addr().map_err(BoundedText::new)),
+    }
 }
