@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::bench::BenchmarkFigure;
-use crate::cases::kubernetes::rotation_benchmark::CommandCost;
+use crate::cases::kubernetes::rotation_benchmark::{CommandCost, start_steady_load};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::{bench, wait};
 
@@ -15,7 +15,7 @@ const ROUNDS: usize = 5;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.install_chart(&[&kafka.values_for_application()])?;
-    kafka.start_load("load")?;
+    start_steady_load(kafka)?;
     let first_pod = kafka.uid("events-2")?;
 
     let mut property = CommandCost::default();

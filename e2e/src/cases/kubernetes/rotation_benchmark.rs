@@ -48,7 +48,7 @@ pub(super) fn dedicated(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 /// Fails if a record of the application has failed.
 fn run(kafka: &KafkaPods<'_>) -> Result<()> {
-    kafka.start_load("load")?;
+    start_steady_load(kafka)?;
     let mut renewal = CommandCost::default();
     let mut rotation = CommandCost::default();
     let mut restart = CommandCost::default();
@@ -89,6 +89,12 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
     bench::report(kafka.context, &figures)
 }
 
+/// In a new cluster, a partition can need ten seconds for its first record. The later ones queue behind it.
+pub(super) fn start_steady_load(kafka: &KafkaPods<'_>) -> Result<()> {
+    kafka.start_load("load")?;
+    load_events(kafka, Timestamp::now()).map(drop)
+}
+
 /// Rounds in a row would exceed the signer's rate limit for a pod, which its restart resets. The renewal makes a new JVM
 /// load the classes for a reload.
 fn prepare_round(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -121,8 +127,8 @@ impl CommandCost {
         self.record(kafka, duration, since)
     }
 
-    /// Adds one run, with the events of the clients `since` its start. A record that was sent before does not count: the
-    /// first ones of a new topic can wait for ten seconds. One that is still outstanding does.
+    /// Adds one run, with the events of the clients `since` its start. A record that was sent before does not count. One
+    /// that is still outstanding does.
     pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, since: Timestamp) -> Result<()> {
         self.seconds.push(duration.as_secs_f64());
         let until = Timestamp::now();
@@ -156,19 +162,20 @@ impl CommandCost {
     }
 }
 
-/// Waits until all records that were sent `until` that time have their result.
+/// Waits until the clients have seen all that happened `until` that time, so that nothing counts for the next command.
 fn load_events(kafka: &KafkaPods<'_>, until: Timestamp) -> Result<Vec<WorkloadEvent>> {
-    wait::until("no record is outstanding", || {
+    wait::until("no record is outstanding, and the clients know the leader", || {
         let log = kafka.in_application(&["/bin/busybox", "cat", EVENT_FILE])?;
-        wait::holds(log.lines().filter_map(time_without_backlog).any(|at| at >= until), String::new)?;
+        wait::holds(log.lines().filter_map(settled_at).any(|at| at >= until), String::new)?;
         parse_events(&log)
     })
 }
 
-/// The time of a line with the clients' counts, if each record that they have sent is acknowledged or has failed.
-fn time_without_backlog(line: &str) -> Option<Timestamp> {
-    let mut fields = line.split('\t');
-    let at = fields.next()?.parse().ok()?;
-    let [sent, acknowledged, failed] = [(); 3].map(|()| fields.next()?.parse::<u64>().ok());
-    (acknowledged? + failed? >= sent?).then_some(at)
+/// The time of a line with the clients' counts, if each sent record has its result and the quorum's leader is known.
+fn settled_at(line: &str) -> Option<Timestamp> {
+    let fields = Vec::from_iter(line.split('\t'));
+    let [at, sent, acknowledged, failed, .., leader, _] = fields[..] else { return None };
+    let count = |field: &str| field.parse::<u64>().ok();
+    let is_settled = count(acknowledged)? + count(failed)? >= count(sent)? && leader != "-";
+    is_settled.then_some(at.parse().ok()?)
 }
