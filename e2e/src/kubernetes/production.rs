@@ -97,6 +97,8 @@ impl KafkaPods<'_> {
 pub fn java_command<'a>(class: &'a str, arguments: &[&'a str]) -> Vec<&'a str> {
     let mut command = vec!["java", "-Xmx160m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
     command.push("-Dkeystore.pkcs12.keyPbeIterationCount=1");
+    // As docs/how-to/applications.md advises.
+    command.push("-Dsun.net.inetaddr.ttl=3");
     // The log would go to standard output, which has the results.
     command.push("-Dlog4j2.level=OFF");
     command.extend(["-cp", "/opt/kafka/libs/*:/opt/tests/clients.jar:/run/kraftlet-client/ssl-engine.jar:/tmp", class]);
