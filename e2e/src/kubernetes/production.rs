@@ -1,6 +1,7 @@
 //! A Kafka cluster on three workers that follows docs/production.md, and an application beside it.
 
 use anyhow::{Context, Result};
+use kraftlet::inject::DNS_CACHE_OPTION;
 use serde_json::json;
 
 use crate::kubernetes::KAFKA_VERSION;
@@ -98,7 +99,7 @@ pub fn java_command<'a>(class: &'a str, arguments: &[&'a str]) -> Vec<&'a str> {
     let mut command = vec!["java", "-Xmx160m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
     command.push("-Dkeystore.pkcs12.keyPbeIterationCount=1");
     // As docs/how-to/applications.md advises.
-    command.push("-Dsun.net.inetaddr.ttl=3");
+    command.push(DNS_CACHE_OPTION);
     // The log would go to standard output, which has the results.
     command.push("-Dlog4j2.level=OFF");
     command.extend(["-cp", "/opt/kafka/libs/*:/opt/tests/clients.jar:/run/kraftlet-client/ssl-engine.jar:/tmp", class]);
