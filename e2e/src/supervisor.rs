@@ -7,7 +7,6 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -84,15 +83,19 @@ fn catch_signals() -> Result<impl Future<Output = ()>> {
 }
 
 async fn run(folder: &Path, environment: RunEnvironment, interruption: impl Future<Output = ()>) -> Result<u8> {
-    let program = std::env::current_exe()?;
-    let mut command = Command::new(program);
-    command.args(std::env::args_os().skip(1)).envs(environment).env(RUN_FOLDER, folder).process_group(0);
+    // With autogroups, a new session is one group for the scheduler (sched(7)). Outside of a group, each thread of the run
+    // would get as much CPU time as all pods together.
+    let mut command = Command::new("setsid");
+    command.arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
+    command.envs(environment).env(RUN_FOLDER, folder);
+
     // A killed process cannot remove its temporary files. The mode is that of /tmp: some tests run as another user.
     let temporary = folder.join("tmp");
     fs::create_dir(&temporary)?;
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o1777))?;
     command.env("TMPDIR", temporary);
-    let run = command.spawn().context("cannot start the run")?;
+
+    let run = command.spawn().context("cannot start the run with setsid")?;
     let pid = Pid::from_raw(run.id().cast_signed());
     let mut ended = tokio::task::spawn_blocking(move || reap_until(pid));
     tokio::select! {

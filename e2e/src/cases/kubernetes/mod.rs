@@ -74,9 +74,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase { weight: WHOLE_MACHINE, ..case }
     };
     let commits = |name, body| case(USUAL, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
+    let latest_upgrade =
+        before_installation(USUAL, "upgrade-from-release/bc5418f", COMBINED_PODS, upgrade::from_bc5418f);
 
     vec![
-        with_history(before_installation(USUAL, "upgrade-from-release/bc5418f", COMBINED_PODS, upgrade::from_bc5418f)),
+        // The gate's pods run alone, so that its result does not depend on how a machine shares its CPU time.
+        TestCase { weight: WHOLE_MACHINE, ..with_history(latest_upgrade) },
         with_history(before_installation(USUAL, "upgrade-from-release/8ab23fb", COMBINED_PODS, upgrade::from_8ab23fb)),
         with_history(before_installation(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
         with_history(before_installation(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
@@ -185,7 +188,7 @@ fn before_installation(
 ) -> TestCase {
     let namespace = name.replace('/', "-");
     // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
-    // need about 1.4. That is the likely cause of a run in which their controllers did not respond for 15 s.
+    // need about 1.4.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
         run_with_logs(&mut KafkaPods::new(context, cluster, &namespace, pods)?, &body)
