@@ -85,7 +85,7 @@ impl PeerLoop {
         if has_new_check || all_queried_at.is_none_or(|at| at + MAX_QUERY_AGE < request.requested_at) {
             self.query(&peers(&self.context)).await;
         }
-        self.undecided_at = self.stop_check.borrow().links.is_progress_pending.then(Instant::now);
+        self.undecided_at = self.stop_check.borrow().is_progress_pending().then(Instant::now);
 
         // The caller may have stopped waiting.
         let _ = request.reply.send(());
@@ -136,7 +136,6 @@ impl PeerLoop {
             stop_check.presences.record(node.node_id, reported.map(|stop| stop.phase), steady_now());
         }
         stop_check.record_peers(reports, &all);
-        stop_check.links.is_progress_pending = self.queries.progress.is_pending();
         if all.iter().all(|peer| selected.iter().any(|node| node.node_id == peer.node_id)) {
             stop_check.all_queried_at = Some(began_at);
         }

@@ -43,6 +43,8 @@ pub struct PeerReports {
     /// Whether an agent has presented a leaf of a CA that this node does not trust. Its Kafka may not run yet.
     pub has_agent_of_other_ca: bool,
     pub awaited_trust: Vec<AwaitedTrust>,
+    /// Whether `links` lacks the result of a check of progress that is still running.
+    pub is_progress_pending: bool,
 }
 
 #[derive(Default)]
@@ -51,7 +53,7 @@ pub(crate) struct PeerQueries {
     listeners: ListenerChecks,
     failures: PeerFailures,
     busy: BusyPeers,
-    pub progress: ProgressCheck,
+    progress: ProgressCheck,
 }
 
 type AgentResponse = Result<PeerStatus, AgentError>;
@@ -111,6 +113,8 @@ impl PeerQueries {
 
         let is_stuck = context.publisher.latest().broker.as_ref().is_some_and(|broker| broker.status.is_stuck());
         self.progress.exclude_stalled_brokers(&mut reports.links, is_stuck.then_some(context.channels.node_id));
+        reports.is_progress_pending = self.progress.is_pending();
+
         // If this broker takes no new clients either, they lose nothing by its restart.
         if context.publisher.latest().silent_listener().is_none() {
             reports.exclude_silent_brokers();

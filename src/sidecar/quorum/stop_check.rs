@@ -23,7 +23,7 @@ pub(crate) struct StopCheck {
     pub shutdown: ShutdownPhase,
     stops: BTreeMap<NodeId, PeerShutdown>,
     pub presences: PeerPresences,
-    pub links: PeerLinks,
+    links: PeerLinks,
     unknown: Vec<UnknownPeer>,
     /// Those of the last query, until the quorum loop has compared them with its own.
     quorums: Option<Vec<(NodeId, QuorumEvaluation)>>,
@@ -61,6 +61,7 @@ impl StopCheck {
         self.links.of_peers.retain(|node_id, _| !reports.links.contains_key(node_id));
         self.links.of_peers.extend(reports.links_of_peers);
         self.links.own.extend(reports.links);
+        self.links.is_progress_pending = reports.is_progress_pending;
         let is_peer = |node_id: &NodeId| peers.iter().any(|node| node.node_id == *node_id);
         self.links.own.retain(|node_id, _| is_peer(node_id));
         self.links.of_peers.retain(|node_id, _| is_peer(node_id));
@@ -91,6 +92,10 @@ impl StopCheck {
             return Arc::default();
         }
         self.evaluator.partitions.as_ref().map(|own| Arc::clone(&own.progress_sample)).unwrap_or_default()
+    }
+
+    pub(crate) fn is_progress_pending(&self) -> bool {
+        self.links.is_progress_pending
     }
 
     /// Whether all peers have to be queried every second.
