@@ -297,6 +297,23 @@ tests:
         description: 1 nodes of events in kafka use another value than the settings.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletpropertynotapplied
+- name: one pod is not restarted for a day
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_restart_pending{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640"}', values: "1x1450 0x20"}
+  - {series: 'kraftlet_restart_pending{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-1", instance="events-1:9640"}', values: "1x10 0x1460"}
+  alert_rule_test:
+  - {alertname: KraftletRestartPending, eval_time: 23h}
+  - alertname: KraftletRestartPending
+    eval_time: 24h5m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
+      exp_annotations:
+        summary: Changed settings of events have waited a day for a restart
+        description: 1 nodes of events in kafka still run with former settings.
+        runbook: kubectl kraftlet status
+        runbook_url: docs/runbooks.md#kraftletrestartpending
+  - {alertname: KraftletRestartPending, eval_time: 24h20m}
 - name: the majority is lost, and some nodes report another state
   interval: 1m
   input_series:

@@ -397,6 +397,17 @@ groups:
       runbook: kubectl kraftlet status
       runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 
+  # A day leaves time for a slow rollout, or for a nightly maintenance window.
+  - alert: KraftletRestartPending
+    expr: count by (namespace, kafka_cluster) (kraftlet_restart_pending == 1)
+    for: 1d
+    labels: {severity: warning}
+    annotations:
+      summary: Changed settings of {{ $labels.kafka_cluster }} have waited a day for a restart
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} still run with former settings."
+      runbook: kubectl kraftlet status
+      runbook_url: docs/runbooks.md#kraftletrestartpending
+
   # All other conditions, one alert for all nodes with the same condition. Conditions with an alert above are excluded.
   - alert: KraftletConditionAffectsService
     expr: |
