@@ -55,7 +55,7 @@ pub use change::members::{check_voters, id_refusal};
 pub(crate) use change::properties::{pool_properties, shorter_retentions};
 pub(crate) use change::rules::changed_staged_key;
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
-pub use change::update::{PoolVariables, SettingsUpdate};
+pub use change::update::{PoolVariables, SettingsUpdate, VariableLines};
 pub use client_policy::ClientPolicy;
 pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};

@@ -74,6 +74,10 @@ pub const REFUSED_ANNOTATION: &str = "kraftlet.dev/refused";
 /// its ports: those of all pools, separated by commas.
 pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
 
+/// On the chart's ConfigMap: the variables for retention that the same commit gives its pools, each as `<StatefulSet>/<name>`,
+/// separated by commas.
+pub const RETENTION_VARIABLES_ANNOTATION: &str = "kraftlet.dev/retention-variables";
+
 /// On an object that a node needs until it is drained: `pod/<name>` or `statefulset/<name>`.
 pub const SERVES_ANNOTATION: &str = "kraftlet.dev/serves";
 

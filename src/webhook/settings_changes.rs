@@ -71,7 +71,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let Ok(cluster) = manifest::parse_settings(before) else { return Ok(warnings) };
         if !after.is_null() {
             let now = manifest::parse_settings(after)?;
-            let variables = self.read_variables(&cluster, &now).await?;
+            let variables = self.read_variables(&cluster, &now, after).await?;
             let mut review = ChangeReview::new(&cluster, now, [before, after], namespace, &variables);
             let sets = self.read_stateful_sets(review.needed_stateful_sets()).await?;
             review.check_stopped(&sets);
@@ -135,7 +135,12 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     }
 
     /// The variables that may hide a changed property. A StatefulSet that cannot be read counts as one without any.
-    async fn read_variables(&self, before: &Cluster, now: &Cluster) -> Result<PoolVariables, InjectionRefusal> {
+    async fn read_variables(
+        &self,
+        before: &Cluster,
+        now: &Cluster,
+        new_map: &Value,
+    ) -> Result<PoolVariables, InjectionRefusal> {
         let mut variables = PoolVariables::new();
         if before.properties.by_name() == now.properties.by_name() {
             return Ok(variables);
@@ -147,8 +152,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             else {
                 continue;
             };
-            let lines = inject::variable_lines(set.pointer("/spec/template").unwrap_or(&Value::Null), now);
-            if lines.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES {
+            let lines = inject::pool_variables(&set, new_map, now);
+            if lines.stored.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES {
                 variables.insert(pool.stateful_set.clone(), lines);
             }
         }

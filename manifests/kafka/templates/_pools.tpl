@@ -17,6 +17,19 @@
   {{- toJson $pools }}
 {{- end }}
 
+{{- /* The webhook judges new settings before it sees the new StatefulSets. This tells it which pools will have a retention of their own. */ -}}
+{{- define "kraftlet.kafka.retentionVariables" }}
+  {{- $entries := list }}
+  {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
+    {{- range .env }}
+      {{- if regexMatch "^KAFKA_(CFG_)?LOG_(RETENTION|LOCAL_RETENTION|CLEAN)" .name }}
+        {{- $entries = append $entries (printf "%s/%s" $pool.statefulSet .name) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- join "," $entries }}
+{{- end }}
+
 {{- /* `resources`, `cpu` and `memory` of the values or of a pool, as the resources of a container in JSON. */ -}}
 {{- define "kraftlet.kafka.resources" }}
   {{- $resources := include "kraftlet.kafka.withoutNulls" .resources | fromJson }}

@@ -14,6 +14,9 @@ metadata:
     kraftlet.dev/replaces: {{ include "kraftlet.kafka.configMap" . | quote }}
     kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
+    {{- with include "kraftlet.kafka.retentionVariables" . }}
+    kraftlet.dev/retention-variables: {{ quote . }}
+    {{- end }}
     {{- if .Values.stopped }}
     kraftlet.dev/stopped: "true"
     {{- end }}

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
 use crate::cluster::change::notices;
-use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
+use crate::cluster::change::update::{SettingsUpdate, VariableLines, needs_care, without_effect};
 use crate::cluster::live_properties::{LiveValue, live_keys};
 use crate::cluster::model::Cluster;
 use crate::cluster::node_properties::pool_refusals;
@@ -25,6 +25,7 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
 
         if old_pool.roles.is_broker() && pool.roles.is_broker() {
             findings.extend(shorter_retentions(&before, &now));
+            findings.extend(cuts_before_rollout(update, pool));
             findings.extend(removed_lines(update.now, &before, &now));
         }
 
@@ -51,13 +52,11 @@ pub(crate) fn pool_properties(cluster: &Cluster, pool: &Pool, variables: &[Prope
 pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperties) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, default) in RETENTION_DEFAULTS {
-        let lines = [before.line_in_use(key), now.line_in_use(key)];
-        let [old, new] = lines.map(LiveValue::of);
-        if !keeps_less(key, new.text().unwrap_or(default), old.text().unwrap_or(default)) {
+        if !is_shortened(key, default, before, now) {
             continue;
         }
 
-        let [old, new] = lines.map(|line| match line {
+        let [old, new] = [before, now].map(|properties| match properties.line_in_use(key) {
             Some(line) => format!("`{}: {:.40}`", line.key, line.value),
             None => format!("`{key}: {default}`"),
         });
@@ -74,6 +73,34 @@ pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperti
         }
     }
     findings
+}
+
+/// Refuses a shorter line that a pool's variable is meant to hide. The line is applied at once, and the variable only by a restart.
+fn cuts_before_rollout(update: SettingsUpdate<'_>, pool: &Pool) -> Vec<Finding> {
+    let Some(VariableLines { stored, awaited }) = update.variables.get(&pool.stateful_set) else { return Vec::new() };
+    let running = Vec::from_iter(stored.iter().filter(|line| !awaited.contains(line)).cloned());
+    let [before, now] = [update.before, update.now].map(|cluster| pool_properties(cluster, pool, &running));
+    let awaited = ServerProperties::of_user(awaited.clone());
+
+    let mut findings = Vec::new();
+    for (key, default) in RETENTION_DEFAULTS {
+        let Some(variable) = awaited.line_in_use(key) else { continue };
+        let is_applied = live_keys(update.now.kafka_version).contains(&key) && now.uses_new_line(key, &before);
+        if is_applied && is_shortened(key, default, &before, &now) {
+            let message = format!(
+                "properties: pods of {} may not have {} yet, so the new line would delete their records. First apply \
+                 the variable alone, wait for the rollout, and then change the line",
+                pool.stateful_set, variable.origin
+            );
+            findings.push(Finding::refusal(Reason::RetentionDropped, message));
+        }
+    }
+    findings
+}
+
+fn is_shortened(key: &str, default: &str, before: &ServerProperties, now: &ServerProperties) -> bool {
+    let [old, new] = [before, now].map(|properties| LiveValue::of(properties.line_in_use(key)));
+    keeps_less(key, new.text().unwrap_or(default), old.text().unwrap_or(default))
 }
 
 /// What `init` refuses only with the new settings. So those that run stay admitted, and so does each step of a correction.

@@ -21,7 +21,14 @@ pub struct SettingsUpdate<'a> {
 }
 
 /// The properties from the variables of each stored StatefulSet, by its name. Those of a missing one are unknown.
-pub type PoolVariables = BTreeMap<String, Vec<PropertyLine>>;
+pub type PoolVariables = BTreeMap<String, VariableLines>;
+
+#[derive(Debug)]
+pub struct VariableLines {
+    pub stored: Vec<PropertyLine>,
+    /// Those that running pods may lack: the same commit adds them, or a rollout is not complete. Only their keys are known.
+    pub awaited: Vec<PropertyLine>,
+}
 
 /// What a node connects to another one for.
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +55,7 @@ impl<'a> SettingsUpdate<'a> {
     }
 
     pub(super) fn variables_of(self, pool: &Pool) -> &'a [PropertyLine] {
-        self.variables.get(&pool.stateful_set).map(Vec::as_slice).unwrap_or_default()
+        self.variables.get(&pool.stateful_set).map(|lines| lines.stored.as_slice()).unwrap_or_default()
     }
 
     /// The first node of each kept pool. Templates differ for it if they differ for the others.

@@ -4,10 +4,13 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{AUTHORIZER_KEY, Cluster, Pool, PropertyLine, PropertyOrigin, UNKNOWN_VALUE};
+use crate::cluster::{AUTHORIZER_KEY, Cluster, Pool, PropertyLine, PropertyOrigin, UNKNOWN_VALUE, VariableLines};
 use crate::kafka::config_key;
-use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists};
+use crate::kubernetes::{ACCEPT_ANNOTATION, RETENTION_VARIABLES_ANNOTATION, annotation, annotation_lists, object_name};
 use crate::manifest::{InjectionRefusal, KafkaContainer};
+
+/// More than Kafka has keys for retention and compaction.
+const MAX_ANNOUNCED_VARIABLES: usize = 32;
 
 /// Refuses a pod template that gains an invalid variable. Nothing overrides a variable, and the running agents do not see
 /// it, so they would let a pod stop that cannot start again. One that the old template has too does not block a repair.
@@ -65,8 +68,33 @@ pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> boo
     old_and_new.map(|object| annotation_lists(object, ACCEPT_ANNOTATION, reason.name())) == [false, true]
 }
 
+/// The variables of a stored StatefulSet, and those that the new ConfigMap announces for it.
+pub(crate) fn pool_variables(set: &Value, config_map: &Value, cluster: &Cluster) -> VariableLines {
+    let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
+    let stored = variable_lines(template, cluster);
+    let Ok(kafka) = KafkaContainer::find(template) else { return VariableLines { stored, awaited: Vec::new() } };
+
+    let entries = annotation(config_map, RETENTION_VARIABLES_ANNOTATION).unwrap_or_default().split(',');
+    let names = entries.filter_map(|entry| entry.strip_prefix(object_name(set))?.strip_prefix('/'));
+    let announced =
+        names.take(MAX_ANNOUNCED_VARIABLES).map(|name| (name.to_owned(), UNKNOWN_VALUE.to_owned())).collect();
+
+    let mut awaited = cluster::properties_from_variables(&announced, kafka.profile(), cluster).unwrap_or_default();
+    awaited.retain(|line| stored.iter().all(|known| known.key != line.key));
+    if is_rolling_out(set) {
+        awaited.extend_from_slice(&stored);
+    }
+    VariableLines { stored, awaited }
+}
+
+fn is_rolling_out(set: &Value) -> bool {
+    let number = |path| set.pointer(path).and_then(Value::as_u64).unwrap_or(0);
+    number("/status/observedGeneration") < number("/metadata/generation")
+        || number("/status/updatedReplicas") < number("/status/replicas")
+}
+
 /// The properties from the variables of a pod template; none if these are invalid.
-pub fn variable_lines(template: &Value, cluster: &Cluster) -> Vec<PropertyLine> {
+pub(crate) fn variable_lines(template: &Value, cluster: &Cluster) -> Vec<PropertyLine> {
     let Ok(kafka) = KafkaContainer::find(template) else { return Vec::new() };
     let environment = cluster::entry_point_environment(kafka.list("env"));
     let mut lines = cluster::properties_from_variables(&environment, kafka.profile(), cluster).unwrap_or_default();

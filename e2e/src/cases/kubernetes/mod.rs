@@ -30,6 +30,7 @@ mod overload;
 mod page_reader;
 mod own_ca;
 mod pod_certificates;
+mod pool_retention;
 mod power_failure;
 mod production;
 mod random_commits;
@@ -113,6 +114,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
+        case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
