@@ -46,7 +46,7 @@ pub use admission_review::{AdmissionRequest, parse_review, plan_annotation, rend
 pub use agent_containers::{InjectionConfig, needs_signer};
 pub use attached_pod::admit_without_sidecar;
 pub use checks::names::MAX_STATEFUL_SET_NAME;
-pub(crate) use checks::variables::pool_variables;
+pub(crate) use checks::variables::{announced_variables, pool_variables};
 pub use client_sidecar::{admit_client, requests_client_sidecar};
 pub use companions::{CompanionDeletion, check_followed_settings, followed_settings};
 pub use injection_request::InjectionRequest;

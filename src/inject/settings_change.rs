@@ -198,7 +198,8 @@ fn protects_running_cluster(finding: &Finding) -> bool {
 /// The refusals of changes that give the chart's StatefulSets other templates or replicas.
 fn protects_pods(finding: &Finding) -> bool {
     let is_of_pools = matches!(finding.reason, Reason::VotersChanged | Reason::NodeNotDrained | Reason::NodeIdsChanged);
-    protects_running_cluster(finding) || (finding.is_refusal() && is_of_pools)
+    let is_live = finding.reason == Reason::RetentionDropped;
+    (protects_running_cluster(finding) && !is_live) || (finding.is_refusal() && is_of_pools)
 }
 
 /// A warning with the first sentence of the refusal.

@@ -134,7 +134,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         Ok(running)
     }
 
-    /// The variables that may hide a changed property. A StatefulSet that cannot be read counts as one without any.
+    /// The variables that may hide a changed property. A StatefulSet that cannot be read counts as one without any,
+    /// unless `new_map` announces some.
     async fn read_variables(
         &self,
         before: &Cluster,
@@ -146,15 +147,20 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             return Ok(variables);
         }
 
-        for pool in before.pools.iter().take(MAX_POOLS_WITH_VARIABLES) {
+        let is_announced = |name: &str| !inject::announced_variables(new_map, name).is_empty();
+        let mut names = Vec::from_iter(before.pools.iter().map(|pool| &pool.stateful_set));
+        names.sort_by_cached_key(|name| !is_announced(name));
+
+        for name in names.into_iter().take(MAX_POOLS_WITH_VARIABLES) {
             (self.count_read)()?;
-            let Ok(Some(set)) = whole_stateful_set::read(self.api, &self.request.namespace, &pool.stateful_set).await
-            else {
-                continue;
+            let set = match whole_stateful_set::read(self.api, &self.request.namespace, name).await {
+                Ok(Some(set)) => set,
+                Err(error) if is_announced(name) && !error.is_not_found() => return Err(unreadable_set(name, &error)),
+                _ => continue,
             };
             let lines = inject::pool_variables(&set, new_map, now);
             if lines.stored.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES {
-                variables.insert(pool.stateful_set.clone(), lines);
+                variables.insert(name.clone(), lines);
             }
         }
         Ok(variables)
@@ -168,10 +174,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
             let find = async {
                 self.api.find::<StatefulSet>(&ApiResource::STATEFUL_SETS.named(&self.request.namespace, &name)?).await
             };
-            sets.extend(find.await.map_err(|error| {
-                let message = format!("StatefulSet {name} cannot be read: {}", error_chain(&error));
-                InjectionRefusal::new(Reason::SettingsUnreadable, message)
-            })?);
+            sets.extend(find.await.map_err(|error| unreadable_set(&name, &error))?);
         }
         Ok(sets)
     }
@@ -209,6 +212,11 @@ fn loss_refusal(record: StateRecord) -> InjectionRefusal {
         COPY_INTERVAL.as_secs() / 60
     );
     InjectionRefusal::new(reason, message)
+}
+
+fn unreadable_set(name: &str, error: &dyn std::error::Error) -> InjectionRefusal {
+    let message = format!("StatefulSet {name} cannot be read: {}", error_chain(error));
+    InjectionRefusal::new(Reason::SettingsUnreadable, message)
 }
 
 fn unreadable(name: &str, error: &dyn std::error::Error) -> InjectionRefusal {

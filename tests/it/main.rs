@@ -122,6 +122,7 @@ mod kubectl;
 mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
+mod pool_retention;
 mod property_changes;
 #[cfg(test)]
 mod sidecar;

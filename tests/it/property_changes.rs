@@ -109,51 +109,6 @@ async fn line_behind_a_variable_is_named_and_may_go() {
     assert_eq!(update_beside(&objects, "configmaps", &month, &none).await, Ok(Vec::new()));
 }
 
-/// Changes the line from a month to `hours`, in a commit that announces these variables.
-async fn commit_beside(set: &Value, announced: &str, hours: u32, accepted: &str) -> Result<Vec<String>, String> {
-    let objects = FakeApiObjects::default();
-    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", set.clone());
-    let mut new = config_map(&all(&format!("log.retention.hours: {hours}")));
-    new["metadata"]["annotations"] =
-        json!({"kraftlet.dev/retention-variables": announced, "kraftlet.dev/accept": accepted});
-    update_beside(&objects, "configmaps", &config_map(&all(MONTH)), &new).await
-}
-
-#[tokio::test]
-async fn shorter_line_is_refused_with_a_new_variable_of_its_key() {
-    let set = example("StatefulSet");
-    for (announced, hours, is_admitted) in [
-        ("events/KAFKA_LOG_RETENTION_HOURS", 24, false),
-        ("events-hot/KAFKA_LOG_RETENTION_BYTES,events/KAFKA_LOG_RETENTION_MS", 24, false),
-        ("events/KAFKA_LOG_RETENTION_HOURS", 720, true),
-        ("events/KAFKA_LOG_RETENTION_HOURS", 2000, true),
-        ("events/KAFKA_LOG_RETENTION_BYTES", 24, true),
-        ("events-hot/KAFKA_LOG_RETENTION_HOURS", 24, true),
-    ] {
-        let result = commit_beside(&set, announced, hours, "").await;
-        assert_eq!(result.is_ok(), is_admitted, "{announced}, {hours}: {result:?}");
-        assert!(result.err().is_none_or(|refusal| refusal.contains("pods of events may not have env KAFKA_LOG_")));
-    }
-}
-
-#[tokio::test]
-async fn shorter_line_waits_for_the_rollout_of_a_variable() {
-    for (observed, updated, is_admitted) in [(1, 3, false), (2, 2, false), (2, 3, true)] {
-        let [with_variable, without] = [set_with_variable(), example("StatefulSet")].map(|mut set| {
-            set["metadata"]["generation"] = json!(2);
-            set["status"] = json!({"observedGeneration": observed, "replicas": 3, "updatedReplicas": updated});
-            set
-        });
-        for announced in ["events/KAFKA_LOG_RETENTION_HOURS", ""] {
-            let result = commit_beside(&with_variable, announced, 24, "").await;
-            assert_eq!(result.is_ok(), is_admitted, "{observed}, {updated}: {result:?}");
-        }
-
-        commit_beside(&with_variable, "", 24, "RetentionDropped").await.unwrap();
-        commit_beside(&without, "", 24, "").await.unwrap();
-    }
-}
-
 #[tokio::test]
 async fn variable_of_a_retention_goes_only_beside_a_line() {
     for (line, is_admitted) in [("", false), ("log.retention.hours: 24", false), (MONTH, true)] {

@@ -115,9 +115,9 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one.
     PropertiesUnused,
 
-    /// A change removes the line of a retention, so that Kafka would delete records by a value that the change does not name.
+    /// A change would delete records: it removes the line of a retention, or shortens it before a pool's own variable counts.
     ///
-    /// Write the line that the message shows. See [What the webhook checks](kafka-configuration.md#what-the-webhook-checks).
+    /// Write the line that the message shows, or roll out the variable first. See [What the webhook checks](kafka-configuration.md#what-the-webhook-checks).
     RetentionDropped,
 
     /// The percentage at which certificates are renewed is out of range.

@@ -8,4 +8,5 @@ mod access;
 mod disks;
 mod notices;
 pub(super) mod properties;
+mod pool_retention;
 pub(super) mod rules;

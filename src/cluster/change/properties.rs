@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
-use crate::cluster::change::notices;
-use crate::cluster::change::update::{SettingsUpdate, VariableLines, needs_care, without_effect};
+use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
+use crate::cluster::change::{notices, pool_retention};
 use crate::cluster::live_properties::{LiveValue, live_keys};
 use crate::cluster::model::Cluster;
 use crate::cluster::node_properties::pool_refusals;
@@ -25,7 +25,7 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
 
         if old_pool.roles.is_broker() && pool.roles.is_broker() {
             findings.extend(shorter_retentions(&before, &now));
-            findings.extend(cuts_before_rollout(update, pool));
+            findings.extend(pool_retention::check(update, pool));
             findings.extend(removed_lines(update.now, &before, &now));
         }
 
@@ -75,30 +75,7 @@ pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperti
     findings
 }
 
-/// Refuses a shorter line that a pool's variable is meant to hide. The line is applied at once, and the variable only by a restart.
-fn cuts_before_rollout(update: SettingsUpdate<'_>, pool: &Pool) -> Vec<Finding> {
-    let Some(VariableLines { stored, awaited }) = update.variables.get(&pool.stateful_set) else { return Vec::new() };
-    let running = Vec::from_iter(stored.iter().filter(|line| !awaited.contains(line)).cloned());
-    let [before, now] = [update.before, update.now].map(|cluster| pool_properties(cluster, pool, &running));
-    let awaited = ServerProperties::of_user(awaited.clone());
-
-    let mut findings = Vec::new();
-    for (key, default) in RETENTION_DEFAULTS {
-        let Some(variable) = awaited.line_in_use(key) else { continue };
-        let is_applied = live_keys(update.now.kafka_version).contains(&key) && now.uses_new_line(key, &before);
-        if is_applied && is_shortened(key, default, &before, &now) {
-            let message = format!(
-                "properties: pods of {} may not have {} yet, so the new line would delete their records. First apply \
-                 the variable alone, wait for the rollout, and then change the line",
-                pool.stateful_set, variable.origin
-            );
-            findings.push(Finding::refusal(Reason::RetentionDropped, message));
-        }
-    }
-    findings
-}
-
-fn is_shortened(key: &str, default: &str, before: &ServerProperties, now: &ServerProperties) -> bool {
+pub(super) fn is_shortened(key: &str, default: &str, before: &ServerProperties, now: &ServerProperties) -> bool {
     let [old, new] = [before, now].map(|properties| LiveValue::of(properties.line_in_use(key)));
     keeps_less(key, new.text().unwrap_or(default), old.text().unwrap_or(default))
 }

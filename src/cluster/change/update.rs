@@ -26,8 +26,10 @@ pub type PoolVariables = BTreeMap<String, VariableLines>;
 #[derive(Debug)]
 pub struct VariableLines {
     pub stored: Vec<PropertyLine>,
-    /// Those that running pods may lack: the same commit adds them, or a rollout is not complete. Only their keys are known.
-    pub awaited: Vec<PropertyLine>,
+    /// Those that the same commit adds. Their values are unknown.
+    pub announced: Vec<PropertyLine>,
+    /// Whether running pods may lack the stored ones.
+    pub is_rolling_out: bool,
 }
 
 /// What a node connects to another one for.

@@ -72,19 +72,22 @@ pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> boo
 pub(crate) fn pool_variables(set: &Value, config_map: &Value, cluster: &Cluster) -> VariableLines {
     let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
     let stored = variable_lines(template, cluster);
-    let Ok(kafka) = KafkaContainer::find(template) else { return VariableLines { stored, awaited: Vec::new() } };
 
+    let names = announced_variables(config_map, object_name(set));
+    let environment = names.into_iter().map(|name| (name.to_owned(), UNKNOWN_VALUE.to_owned())).collect();
+    let to_lines =
+        |kafka: KafkaContainer<'_>| cluster::properties_from_variables(&environment, kafka.profile(), cluster).ok();
+    let mut announced = KafkaContainer::find(template).ok().and_then(to_lines).unwrap_or_default();
+    announced.retain(|line| stored.iter().all(|known| known.key != line.key));
+
+    VariableLines { stored, announced, is_rolling_out: is_rolling_out(set) }
+}
+
+/// The names of the variables for retention that the chart gives a StatefulSet together with these settings.
+pub(crate) fn announced_variables<'a>(config_map: &'a Value, stateful_set: &str) -> Vec<&'a str> {
     let entries = annotation(config_map, RETENTION_VARIABLES_ANNOTATION).unwrap_or_default().split(',');
-    let names = entries.filter_map(|entry| entry.strip_prefix(object_name(set))?.strip_prefix('/'));
-    let announced =
-        names.take(MAX_ANNOUNCED_VARIABLES).map(|name| (name.to_owned(), UNKNOWN_VALUE.to_owned())).collect();
-
-    let mut awaited = cluster::properties_from_variables(&announced, kafka.profile(), cluster).unwrap_or_default();
-    awaited.retain(|line| stored.iter().all(|known| known.key != line.key));
-    if is_rolling_out(set) {
-        awaited.extend_from_slice(&stored);
-    }
-    VariableLines { stored, awaited }
+    let names = entries.filter_map(|entry| entry.strip_prefix(stateful_set)?.strip_prefix('/'));
+    names.take(MAX_ANNOUNCED_VARIABLES).collect()
 }
 
 fn is_rolling_out(set: &Value) -> bool {

@@ -39,5 +39,5 @@ fn expect_month(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
     })?;
 
     let has_month = configs.contains(" log.retention.hours=720") && configs.contains(" log.retention.ms=null");
-    kafka.context.verify_observed(&format!("{pod} keeps records for a month"), has_month, &configs)
+    kafka.context.verify_observed(&format!("Kafka of {pod} reports a retention of a month"), has_month, &configs)
 }

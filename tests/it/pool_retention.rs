@@ -1,0 +1,116 @@
+//! What the webhook says about a shorter retention beside a pool that has, or gets, a variable for it.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use serde_json::{Value, json};
+
+use crate::settings_changes::{config_map, update_beside};
+use crate::support::disruption_reviews::example;
+use crate::support::fake_api_server::FakeApiObjects;
+
+const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulsets/events";
+const HOURS: &str = "events/KAFKA_LOG_RETENTION_HOURS";
+
+const CUT: [&str; 2] = ["log.retention.hours: 720", "log.retention.hours: 24"];
+const CUT_IN_MS: [&str; 2] = ["log.retention.ms: 2592000000", "log.retention.ms: 86400000"];
+const NEW_POLICY: [&str; 2] = ["log.cleanup.policy: compact", "log.cleanup.policy: 'compact,delete'"];
+
+/// Three pods, of which `updated` have these variables.
+fn pool(variables: &[(&str, &str)], updated: u32) -> FakeApiObjects {
+    let mut set = example("StatefulSet");
+    let variable =
+        |(unit, value): &(&str, &str)| json!({"name": format!("KAFKA_LOG_RETENTION_{unit}"), "value": value});
+    set["spec"]["template"]["spec"]["containers"][0]["env"] = variables.iter().map(variable).collect();
+    set["metadata"]["generation"] = json!(2);
+    set["status"] = json!({"observedGeneration": 2, "replicas": 3, "updatedReplicas": updated});
+
+    let objects = FakeApiObjects::default();
+    objects.put(STATEFUL_SET, set);
+    objects
+}
+
+fn config_maps(lines: [&str; 2], announced: &str) -> [Value; 2] {
+    let [old, mut new] = lines.map(|line| config_map(&format!("properties: {{all: {{{line}}}}}")));
+    new["metadata"]["annotations"] = json!({"kraftlet.dev/retention-variables": announced});
+    [old, new]
+}
+
+/// The warnings, or the refusal.
+async fn commit(pool: &FakeApiObjects, lines: [&str; 2], announced: &str) -> Result<String, String> {
+    let [old, new] = config_maps(lines, announced);
+    update_beside(pool, "configmaps", &old, &new).await.map(|warnings| warnings.concat())
+}
+
+#[tokio::test]
+async fn cut_is_refused_in_the_commit_that_adds_the_variable() {
+    for (lines, announced, is_admitted) in [
+        (CUT, HOURS, false),
+        (CUT, "events-hot/KAFKA_LOG_RETENTION_BYTES,events/KAFKA_LOG_RETENTION_MS", false),
+        (NEW_POLICY, HOURS, false),
+        ([CUT[0], CUT[0]], HOURS, true),
+        ([CUT[1], CUT[0]], HOURS, true),
+        (CUT, "events/KAFKA_LOG_RETENTION_BYTES", true),
+        (CUT, "events-hot/KAFKA_LOG_RETENTION_HOURS", true),
+    ] {
+        let result = commit(&pool(&[], 3), lines, announced).await;
+        assert_eq!(result.is_ok(), is_admitted, "{lines:?}, {announced}: {result:?}");
+        assert!(result.err().is_none_or(|refusal| refusal.contains("pods of events may not have env KAFKA_LOG_")));
+    }
+}
+
+#[tokio::test]
+async fn cut_waits_for_the_rollout_of_a_variable_that_keeps_more() {
+    for (hours, updated, is_admitted) in
+        [("720", 2, false), ("720", 3, true), ("6", 2, true), ("$(OTHER)", 2, false), ("$(OTHER)", 3, true)]
+    {
+        for (lines, announced) in [(CUT, HOURS), (CUT, ""), (NEW_POLICY, HOURS)] {
+            let result = commit(&pool(&[("HOURS", hours)], updated), lines, announced).await;
+            assert_eq!(result.is_ok(), is_admitted, "{hours} in {updated} pods, {lines:?}: {result:?}");
+        }
+    }
+
+    let unobserved = pool(&[("HOURS", "720")], 3);
+    unobserved.edit(STATEFUL_SET, |set| set["status"]["observedGeneration"] = json!(1));
+    assert!(commit(&unobserved, CUT, HOURS).await.unwrap_err().contains("wait for the rollout"));
+}
+
+#[tokio::test]
+async fn stuck_rollout_permits_an_emergency_cut() {
+    commit(&pool(&[], 1), CUT, "").await.unwrap();
+
+    let [old, mut new] = config_maps(CUT, HOURS);
+    new["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("RetentionDropped");
+    update_beside(&pool(&[("HOURS", "720")], 1), "configmaps", &old, &new).await.unwrap();
+}
+
+#[tokio::test]
+async fn way_out_names_a_variable_that_the_line_does_not_hide() {
+    let refusal = commit(&pool(&[], 3), CUT_IN_MS, HOURS).await.unwrap_err();
+    assert!(refusal.contains("First apply only a variable for log.retention.ms"), "{refusal}");
+
+    let warnings = commit(&pool(&[("MS", "2592000000")], 3), CUT_IN_MS, "").await.unwrap();
+    assert!(!warnings.contains("records"), "{warnings}");
+
+    let warnings = commit(&pool(&[("HOURS", "720")], 3), CUT_IN_MS, HOURS).await.unwrap();
+    assert!(warnings.contains("log.retention.ms hides env KAFKA_LOG_RETENTION_HOURS of events"), "{warnings}");
+}
+
+#[tokio::test]
+async fn pool_with_a_variable_must_be_read_unless_it_is_missing() {
+    let unreadable = pool(&[], 3);
+    unreadable.set_refusal(STATEFUL_SET, 500, "etcd is away");
+    assert!(commit(&unreadable, CUT, HOURS).await.unwrap_err().contains("StatefulSet events cannot be read"));
+
+    commit(&FakeApiObjects::default(), CUT, HOURS).await.unwrap();
+}
+
+#[tokio::test]
+async fn cut_does_not_pass_as_the_revert_of_half_a_commit() {
+    let revision = "kraftlet.dev/settings-revision";
+    let pool = pool(&[], 3);
+    pool.edit(STATEFUL_SET, |set| set["spec"]["template"]["metadata"]["annotations"][revision] = json!("1a"));
+
+    let [mut old, mut new] = config_maps(CUT, HOURS);
+    old["metadata"]["annotations"][revision] = json!("2b");
+    new["metadata"]["annotations"][revision] = json!("1a");
+    assert!(update_beside(&pool, "configmaps", &old, &new).await.unwrap_err().contains("wait for the rollout"));
+}
