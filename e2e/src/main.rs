@@ -41,7 +41,7 @@ fn run(options: &RunOptions) -> anyhow::Result<u8> {
         return Ok(0);
     }
 
-    if let Some(folder) = supervisor::run_folder() {
+    if let Some(folder) = supervisor::enter_run() {
         return runner::run(options, cases, &passed, folder);
     }
     let environment = machine::prepare(&cache, cases.iter().map(|case| &case.prerequisites[..]))?;

@@ -15,7 +15,7 @@ use nix::errno::Errno;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, setsid};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::machine::RunEnvironment;
@@ -34,9 +34,16 @@ const KERNEL_SETTINGS: [&str; 6] = [
     "kernel/keys/root_maxbytes",
 ];
 
-/// The folder of this run; `None` in the supervisor.
-pub fn run_folder() -> Option<PathBuf> {
-    std::env::var_os(RUN_FOLDER).map(PathBuf::from)
+/// Gives the run a session of its own, and returns its folder; `None` in the supervisor.
+///
+/// With autogroups, a session is one group for the scheduler (sched(7)). Outside of a group, each thread of the run would
+/// get as much CPU time as all pods together.
+pub fn enter_run() -> Option<PathBuf> {
+    let folder = std::env::var_os(RUN_FOLDER)?;
+    if let Err(error) = setsid() {
+        eprintln!("the run has no session of its own, so its pods may be slow: {error}");
+    }
+    Some(PathBuf::from(folder))
 }
 
 /// Starts this program again to execute the run, cleans up afterwards, and returns the exit code of the run. With
@@ -83,11 +90,8 @@ fn catch_signals() -> Result<impl Future<Output = ()>> {
 }
 
 async fn run(folder: &Path, environment: RunEnvironment, interruption: impl Future<Output = ()>) -> Result<u8> {
-    // With autogroups, a new session is one group for the scheduler (sched(7)). Outside of a group, each thread of the run
-    // would get as much CPU time as all pods together.
-    let mut command = Command::new("setsid");
-    command.arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
-    command.envs(environment).env(RUN_FOLDER, folder);
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(std::env::args_os().skip(1)).envs(environment).env(RUN_FOLDER, folder);
 
     // A killed process cannot remove its temporary files. The mode is that of /tmp: some tests run as another user.
     let temporary = folder.join("tmp");
@@ -95,7 +99,7 @@ async fn run(folder: &Path, environment: RunEnvironment, interruption: impl Futu
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o1777))?;
     command.env("TMPDIR", temporary);
 
-    let run = command.spawn().context("cannot start the run with setsid")?;
+    let run = command.spawn().context("cannot start the run")?;
     let pid = Pid::from_raw(run.id().cast_signed());
     let mut ended = tokio::task::spawn_blocking(move || reap_until(pid));
     tokio::select! {

@@ -67,7 +67,7 @@ const FIRST_RECORDS: u32 = 100;
 
 fn main() -> ExitCode {
     let arguments = DemoArguments::parse();
-    let code = match supervisor::run_folder() {
+    let code = match supervisor::enter_run() {
         Some(folder) => run_demo(&arguments, &folder).map(|()| 0),
         None => prepare_machine(&arguments).and_then(|environment| supervisor::supervise(arguments.keep, environment)),
     };
