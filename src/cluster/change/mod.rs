@@ -7,6 +7,7 @@ mod credentials;
 mod access;
 mod disks;
 mod notices;
-pub(super) mod properties;
+pub(super) mod pool_lines;
 mod pool_retention;
+pub(super) mod properties;
 pub(super) mod rules;

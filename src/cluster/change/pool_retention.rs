@@ -3,7 +3,7 @@
 //! The agents apply a line at once. A variable counts only from the pod's restart on, and not beside a line with a smaller unit.
 
 use crate::base::{Finding, Reason};
-use crate::cluster::change::properties::{is_shortened, pool_properties};
+use crate::cluster::change::pool_lines::{is_shortened, pool_properties};
 use crate::cluster::change::update::{SettingsUpdate, VariableLines, needs_care};
 use crate::cluster::live_properties::{LiveValue, live_keys};
 use crate::cluster::pool::Pool;

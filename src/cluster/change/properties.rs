@@ -5,15 +5,15 @@
 use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
+use crate::cluster::change::pool_lines::{is_shortened, pool_properties};
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
 use crate::cluster::change::{notices, pool_retention};
-use crate::cluster::live_properties::{LiveValue, live_keys};
+use crate::cluster::live_properties::live_keys;
 use crate::cluster::model::Cluster;
 use crate::cluster::node_properties::pool_refusals;
-use crate::cluster::pool::Pool;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{RETENTION_DEFAULTS, is_retention, keeps_less};
-use crate::cluster::server_properties::{ServerProperties, properties_from_settings};
+use crate::cluster::retention::{RETENTION_DEFAULTS, is_retention};
+use crate::cluster::server_properties::ServerProperties;
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
 pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
@@ -41,13 +41,6 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The lines of the user that can be seen outside a pod.
-pub(crate) fn pool_properties(cluster: &Cluster, pool: &Pool, variables: &[PropertyLine]) -> ServerProperties {
-    let mut lines = properties_from_settings(&cluster.properties, pool.roles);
-    lines.extend_from_slice(variables);
-    ServerProperties::of_user(lines)
-}
-
 /// A finding for each key of which Kafka would keep less: a warning if a changed line names the value, and else a refusal.
 pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperties) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -73,11 +66,6 @@ pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperti
         }
     }
     findings
-}
-
-pub(super) fn is_shortened(key: &str, default: &str, before: &ServerProperties, now: &ServerProperties) -> bool {
-    let [old, new] = [before, now].map(|properties| LiveValue::of(properties.line_in_use(key)));
-    keeps_less(key, new.text().unwrap_or(default), old.text().unwrap_or(default))
 }
 
 /// What `init` refuses only with the new settings. So those that run stay admitted, and so does each step of a correction.
