@@ -9,6 +9,8 @@ use crate::faults::steps::{Container, Fault};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
     pub of: OutageSubject,
+    /// Only threads of the broker hang. Whether the node still works as a voter shows in Kafka's responses.
+    pub may_spare_voter: bool,
     /// The earliest time at which it may have begun.
     earliest: Duration,
     /// From this time on, kraftlet must take it into account.
@@ -56,10 +58,13 @@ pub fn outages(history: &History) -> Vec<Outage> {
     let node = |pod: &str| history.topology.id_of(pod).map(OutageSubject::Node);
     let mut outages = Vec::new();
     for (index, entry) in history.entries.iter().enumerate() {
+        let may_spare_voter =
+            matches!(entry.event, Event::Struck(Fault::Impaired { by: Impairment::BlockedThreads { .. }, .. }));
         let mut add = |of: Option<OutageSubject>, unknown_for: Duration, ends: &[Event]| {
             let end = history.entries[index..].iter().find(|later| ends.contains(&later.event));
             let end = end.map_or([Duration::MAX; 2], |end| [end.from, end.to]);
-            outages.extend(of.map(|of| Outage { of, earliest: entry.from, known_from: entry.to + unknown_for, end }));
+            let known_from = entry.to + unknown_for;
+            outages.extend(of.map(|of| Outage { of, may_spare_voter, earliest: entry.from, known_from, end }));
         };
         match &entry.event {
             Event::Stopped(pod) => add(node(pod), Duration::ZERO, &[Event::KafkaStarted(pod.clone())]),

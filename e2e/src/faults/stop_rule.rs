@@ -73,7 +73,9 @@ impl Permission<'_> {
         if !self.certainly_works(before) {
             return None;
         }
-        let known = self.outages.iter().filter(|outage| outage.is_known_during(self.entry));
+        let is_quorum = before.1.name == QUORUM;
+        let certain = self.outages.iter().filter(|outage| !(is_quorum && outage.may_spare_voter));
+        let known = certain.filter(|outage| outage.is_known_during(self.entry));
         let mut broken: Vec<OutageSubject> = known.map(|outage| outage.of).collect();
         broken.push(OutageSubject::Node(self.node));
         let left = |set: &ReplicaSet| -> BTreeSet<i32> {
@@ -129,6 +131,7 @@ mod tests {
     use super::*;
     use crate::faults::history::Event::{KafkaEnded, KafkaStarted, Mended, StopPermitted, Stopped, Struck};
     use crate::faults::history::Observation;
+    use crate::faults::impairment::Impairment;
     use crate::faults::steps::{Container, Direction, Fault};
     use crate::faults::testing::{history, kill, observation, pod};
 
@@ -166,6 +169,17 @@ mod tests {
             check(3, &[], &[(10, Struck(fault)), (21, Stopped(pod(1)))], Some("left with {2}"));
         }
         check(3, &[], &[(10, Struck(freeze(Container::Agent))), (21, Stopped(pod(1)))], None);
+    }
+
+    #[test]
+    fn node_with_blocked_threads_is_a_voter_while_kafka_lists_it() {
+        let block = |id| Struck(Fault::Impaired { pod: pod(id), by: Impairment::BlockedThreads { name: "-metadat" } });
+        check(3, &[], &[(5, block(0)), (35, Stopped(pod(1)))], Some("history-0 needs 2"));
+
+        // Of five nodes, the last two have no replica of the partition.
+        let events = [(5, block(3)), (5, Struck(kill(4))), (35, Stopped(pod(0)))];
+        check(5, &[], &events, None);
+        check(5, &[3], &events, Some("the quorum needs 3"));
     }
 
     #[test]
