@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result};
 
+use crate::harness::report::log_tails;
 use crate::process::{ChildProcess, output_of};
 use crate::wait;
 
@@ -81,13 +82,14 @@ impl NetworkHost {
         self.processes().clear();
     }
 
-    /// Waits until a command succeeds. Fails at once if a process has ended.
+    /// Waits until a command succeeds. Fails at once if a process has ended. The error has the ends of the logs, because
+    /// their folder is removed with the node.
     pub fn wait_for(&self, condition: &str, mut command: Command) -> Result<()> {
         let result = wait::poll(wait::DEADLINE, condition, || {
             self.processes().values().try_for_each(ChildProcess::check_running)?;
             Ok(output_of(&mut command).map(drop))
         });
-        result.with_context(|| format!("Kubernetes did not start; its logs are in {}", self.logs.display()))
+        result.with_context(|| format!("{}Kubernetes did not start", log_tails(&self.logs)))
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<String, ChildProcess>> {
