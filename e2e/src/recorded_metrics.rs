@@ -83,14 +83,16 @@ impl RecordedMetrics {
         Ok(Self(fs::read_to_string(file)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?))
     }
 
-    /// Repeats the last `count` scrapes for this time, as if their state had lasted. A value that flaps keeps flapping.
-    pub fn prolong(&mut self, count: usize, time: Duration) -> Result<()> {
-        let end = self.0.last().context("nothing was recorded")?.unix_seconds;
-        let last = self.0[self.0.len().saturating_sub(count)..].to_vec();
-        let times = (end..end + time.as_secs().cast_signed()).step_by(STEP_S).skip(1);
+    /// Repeats the last quarter of the scrapes for this time, as if its state had lasted. A value that flaps keeps its pace.
+    pub fn prolong(&mut self, time: Duration) -> Result<()> {
+        let quarter = self.0[self.0.len() * 3 / 4..].to_vec();
+        let (first, last) = quarter.first().zip(quarter.last()).context("nothing was recorded")?;
+        let period = last.unix_seconds - first.unix_seconds + 1;
 
-        for (unix_seconds, scrape) in times.zip(last.into_iter().cycle()) {
-            self.0.push(RecordedScrape { unix_seconds, ..scrape });
+        for later in (0..time.as_secs().cast_signed()).step_by(STEP_S).skip(1) {
+            let at = first.unix_seconds + later % period;
+            let scrape = quarter.iter().find(|scrape| scrape.unix_seconds >= at).unwrap_or(last);
+            self.0.push(RecordedScrape { unix_seconds: last.unix_seconds + later, ..scrape.clone() });
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use regex::Regex;
 
 use crate::agent::READ_PORT;
 use crate::cases::faults::impairments::impair;
-use crate::cases::faults::{follower, kill};
+use crate::cases::faults::{follower, kill, wait_until_stoppable};
 use crate::faults::driver::Driver;
 use crate::faults::impairment::Impairment;
 use crate::faults::processes::network::CLIENTS;
@@ -58,7 +58,6 @@ const FAULT_TIME: Duration = Duration::from_secs(75);
 const SHORT_FAULT_TIME: Duration = Duration::from_secs(40);
 
 const SCRAPE_PAUSE: Duration = Duration::from_secs(3);
-const REPEATED_SCRAPES: usize = 3;
 
 /// Longer than the delays of the warnings about nodes.
 const PROLONGATION: Duration = Duration::from_mins(30);
@@ -112,10 +111,14 @@ pub(super) fn one_node(context: &CaseContext<'_>, system: &ProcessSystem, driver
     for (name, by, time) in [
         ("no-new-connections", Impairment::NoNewConnections, FAULT_TIME),
         ("stalled-follower", Impairment::BlockedThreads { name: "ReplicaFetcher" }, FAULT_TIME),
-        ("wrong-mtu", Impairment::SmallMtu { bytes: 1400 }, FAULT_TIME),
+        // The ISR flaps, and the repeated scrapes must cover a whole period.
+        ("wrong-mtu", Impairment::SmallMtu { bytes: 1400 }, 2 * FAULT_TIME),
         ("pauses", Impairment::Pauses { seconds: 6 }, SHORT_FAULT_TIME),
     ] {
+        // The agents remember the previous fault for a while, and report only one fault of a node.
         trials.driver.execute([Heal])?;
+        PODS.iter().try_for_each(|pod| wait_until_stoppable(system, pod))?;
+
         let sick = follower(trials.driver)?;
         trials.judge(name, [impair(&sick, by), Pause(time)], ExpectedAlerts::PageIfClientsFail)?;
     }
@@ -134,7 +137,7 @@ impl AlertTrials<'_, '_, '_> {
         let clients_fail = are_writes_failing(&history) || last.serving_new_clients.is_empty();
 
         let mut metrics = RecordedMetrics::read(&file)?;
-        metrics.prolong(REPEATED_SCRAPES, PROLONGATION)?;
+        metrics.prolong(PROLONGATION)?;
         let fired = metrics.fired_alerts(self.context, &shipped_rules()?)?;
         let control = metrics.fired_alerts(self.context, &control_rules()?)?;
         self.context
