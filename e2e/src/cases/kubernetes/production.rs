@@ -124,12 +124,10 @@ fn running_node(kafka: &KafkaPods<'_>) -> Result<()> {
     })?;
 
     // Kafka creates the series of a topic with their first event. A record without a key fails in a compacted topic.
-    let produce = "unset KAFKA_OPTS KAFKA_HEAP_OPTS; cd /opt/kafka/bin; client=/run/kraftlet/client.properties
-        options=\"--bootstrap-server $(sed -n 's/^bootstrap.servers=//p' $client) --command-config $client\"
-        echo record | ./kafka-console-producer.sh $options --topic orders
-        ./kafka-console-consumer.sh $options --topic orders --partition 0 --offset 0 --max-messages 1
-        ./kafka-topics.sh $options --topic stock --create --config cleanup.policy=compact
-        echo record | ./kafka-console-producer.sh $options --topic stock";
+    let produce = "echo record | /run/kraftlet/kafka console-producer --topic orders
+        /run/kraftlet/kafka console-consumer --topic orders --partition 0 --offset 0 --max-messages 1
+        /run/kraftlet/kafka topics --topic stock --create --config cleanup.policy=compact
+        echo record | /run/kraftlet/kafka console-producer --topic stock";
     kafka.kubectl(&["exec", "events-0", "-c", "kafka", "--", "bash", "-ec", produce])?;
 
     let address = format!("http://{}:9404/metrics", kafka.field("pod", "events-0", "{.status.podIP}")?);
