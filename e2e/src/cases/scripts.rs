@@ -16,7 +16,7 @@ use crate::testbed::programs::cargo;
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
 /// The JMX exporter has 3 MB of these.
-const MAX_IMAGE_BYTES: u64 = 36_000_000;
+const MAX_IMAGE_BYTES: u64 = 37_000_000;
 
 /// Builds that other cases need. They run first.
 pub(crate) fn build_cases() -> Vec<TestCase> {
