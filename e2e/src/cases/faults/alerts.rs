@@ -111,7 +111,7 @@ pub(super) fn one_node(context: &CaseContext<'_>, system: &ProcessSystem, driver
     for (name, by, time) in [
         ("no-new-connections", Impairment::NoNewConnections, FAULT_TIME),
         ("stalled-follower", Impairment::BlockedThreads { name: "ReplicaFetcher" }, FAULT_TIME),
-        // The ISR flaps, and the repeated scrapes must cover a whole period.
+        // The ISR flaps. The repeated scrapes must last longer than the 10 s in which it is complete again.
         ("wrong-mtu", Impairment::SmallMtu { bytes: 1400 }, 2 * FAULT_TIME),
         ("pauses", Impairment::Pauses { seconds: 6 }, SHORT_FAULT_TIME),
     ] {
