@@ -21,6 +21,7 @@
 //! | [`java_client`], [`kraftlet_client`] | Kafka's Java clients in one JVM; kraftlet's own Kafka client |
 //! | [`connection_client`] | Java clients that keep connections and TLS sessions between the steps of a case |
 //! | [`cluster`] | nodes with real init, sidecar and Kafka |
+//! | [`logs`] | the ends of the logs of a failure |
 //! | [`api_stand_in`] | a stand-in for the API server, with which `kubectl kraftlet` reaches these nodes |
 //! | [`workload`], [`agent_poller`] | clients that count records and failures; the responses of all agents |
 //! | [`saturating_producers`] | load that uses all the CPU of the brokers |
@@ -49,6 +50,7 @@ pub mod kraftlet_client;
 pub mod connection_client;
 pub mod engine_handshake;
 pub mod cluster;
+pub mod logs;
 pub mod api_stand_in;
 pub mod workload;
 pub mod saturating_producers;

@@ -22,6 +22,7 @@ use crate::harness::scheduler::{MachineCapacity, ScheduledJob};
 use crate::harness::shared::SharedCluster;
 use crate::harness::{grouping, report, scheduler};
 use crate::kubernetes::KubernetesCluster;
+use crate::logs::log_tails;
 use crate::machine;
 use crate::testbed::Testbed;
 
@@ -185,7 +186,7 @@ impl TestRun<'_> {
         };
         // Stops the processes of the cluster first, so that their logs are complete.
         let folders: Vec<PathBuf> = shared.abandon().into_iter().chain([folder]).collect();
-        let logs: String = folders.iter().map(|folder| report::log_tails(folder)).collect();
+        let logs: String = folders.iter().map(|folder| log_tails(folder)).collect();
         context.note(format_args!("FAILED: {error:#}\n{logs}"));
         let mut message = format!("{}: {error:#}\nlog of the case: {}\n", case.name, log.display());
         for folder in folders.iter().filter(|folder| folder.exists()) {

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result};
 
-use crate::harness::report::log_tails;
+use crate::logs::log_tails;
 use crate::process::{ChildProcess, output_of};
 use crate::wait;
 
