@@ -19,7 +19,7 @@ fn fixture(name: &str) -> String {
 /// Each manifest, with its injection by each release.
 fn released_injections() -> Vec<(String, String)> {
     let of_release = |release| ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.{release}"))));
-    ["3f19185", "5609f74", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"]
+    ["3f19185", "5609f74", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
         .into_iter()
         .flat_map(of_release)
         .collect()

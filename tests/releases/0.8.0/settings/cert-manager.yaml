@@ -1,0 +1,17 @@
+# --source cert-manager
+apiVersion: kraftlet.dev/v1
+kind: KafkaCluster
+name: demo
+clusterId: O4H3JgmMSGKjnWXrUXfAog
+kafkaVersion: 4.4.0
+formed: false # set to true once the cluster runs: then an empty disk is formatted only if that is safe
+pools:
+- statefulSet: demo
+  roles: [broker, controller]
+  replicas: 3
+certificates:
+  node:
+    source:
+      certManager:
+        issuer: {name: demo}
+    lifetime: 30d

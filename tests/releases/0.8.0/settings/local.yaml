@@ -1,0 +1,26 @@
+# --local @WORK@ --lifetime 2m
+apiVersion: kraftlet.dev/v1
+kind: KafkaCluster
+name: demo
+clusterId: YBQSfayhTNKlF_uOjReuyQ
+kafkaVersion: 4.4.0
+formed: false # set to true once the cluster runs: then an empty disk is formatted only if that is safe
+pools:
+- statefulSet: demo
+  roles: [broker, controller]
+  replicas: 3
+  nodeIds: {first: 0, last: 253}
+# All nodes run on this machine, each with its own loopback address.
+host: "127.66.226.{nodeId+1}"
+bindHost: "127.66.226.{nodeId+1}"
+runFolder: "@WORK@/pods/{pod}/run"
+storage:
+  logDirs:
+  - "@WORK@/pods/{pod}/data"
+propertiesFolder: "@WORK@/properties"
+certificates:
+  node:
+    source:
+      localCa:
+        folder: "@WORK@/ca"
+    lifetime: "2m"

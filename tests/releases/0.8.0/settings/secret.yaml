@@ -1,0 +1,15 @@
+# --source secret
+apiVersion: kraftlet.dev/v1
+kind: KafkaCluster
+name: demo
+clusterId: mm4d2ZHzTc-vapzgBQH8rQ
+kafkaVersion: 4.4.0
+formed: false # set to true once the cluster runs: then an empty disk is formatted only if that is safe
+pools:
+- statefulSet: demo
+  roles: [broker, controller]
+  replicas: 3
+certificates:
+  node:
+    source:
+      secret: {name: demo-node-tls}
