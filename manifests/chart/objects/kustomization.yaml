@@ -5,6 +5,7 @@ labels:
 - pairs: {app.kubernetes.io/name: kraftlet}
   includeTemplates: true
 resources:
+- ca-policy.yaml
 - priority-quota.yaml
 - signer-rbac.yaml
 - signer-migration.yaml

@@ -12,8 +12,43 @@ kind: Namespace
 metadata:
   name: kraftlet-ca
   {{- include "kraftlet.metadataWith" (merge (dict "root" .) (include "kraftlet.caNamespace" . | fromYaml)) | nindent 2 }}
+---
 {{- end }}
 {{- end }}
+{{- /* It follows the namespace in this file, so that kubectl also reaches it later in the output of --output-dir. */}}
+# kubectl ignores the annotations that make other tools keep the namespace. No value removes this policy, because a value that
+# removes the namespace from the manifests makes `kubectl apply --prune` delete it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kraftlet-ca
+  {{- include "kraftlet.metadata" . | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [DELETE]
+      resources: [namespaces]
+      resourceNames: [kraftlet-ca]
+  validations:
+  - expression: "false"
+    reason: Forbidden
+    message: >-
+      the namespace kraftlet-ca has the CAs of all Kafka clusters, and is kept until kraftlet is uninstalled.
+      If kubectl prunes it, take the label that --prune selects off the namespace.
+      If this command also deletes kraftlet's manifests, it removes this policy, and REPEATING IT DELETES THE CAs.
+      First back them up (docs/how-to/back-up-and-restore.md#back-up)
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kraftlet-ca
+  {{- include "kraftlet.metadata" . | nindent 2 }}
+spec:
+  policyName: kraftlet-ca
+  validationActions: [Deny]
 
 {{- define "kraftlet.caNamespace" }}
 labels:

@@ -147,7 +147,10 @@ fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     expect_clean_stop(kafka, "the deletion of the namespace", delete)?;
     reader.run("kubectl delete namespace kafka --ignore-not-found\n", "")?;
     kafka.context.report(&format!("the namespace is gone after {} s\n", begun.elapsed().as_secs()));
-    reader.run("kubectl delete -k manifests/install; kubectl delete -f manifests/namespaces.yaml\n", "")?;
+    reader.run("kubectl delete -k manifests/install\n", "")?;
+    kafka.context.eventually("the API server has dropped the policy that keeps the CAs", || {
+        reader.run("kubectl delete -f manifests/namespaces.yaml --ignore-not-found\n", "")
+    })?;
     delete_volumes(kafka)?;
     let (objects, values) = split_page(&format!("{BACKUP_GUIDE}#Restore"), "Restore the volumes")?;
     reader.follow_text(&objects)?;
