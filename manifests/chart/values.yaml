@@ -29,7 +29,7 @@ signing:
   caRenewAtPercent:
   trustFirst:
 
-# Whether the chart has the namespace kraftlet-ca, unless Helm finds it. Helm, Argo CD and Flux never delete it.
+# Whether the chart has the namespace kraftlet-ca, unless Helm finds it. In any case, a policy refuses its deletion.
 createCaNamespace: true
 
 # Whether the signer may read Secrets in kraftlet-system, to copy the CAs of the first release from there. Without a value, it may
@@ -57,6 +57,7 @@ networkPolicy:
   agentPorts: [9640]
 
 # Whether the webhook refuses evictions and rolling updates of Kafka pods that their cluster needs.
+# It then also labels their namespaces, so that evictions there are refused while it is down.
 checkDisruptions: true
 
 # The number of pods. One replica of the signer is the leader. A single pod gets no PodDisruptionBudget.

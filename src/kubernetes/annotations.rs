@@ -8,6 +8,9 @@ pub const INJECT_ANNOTATION: &str = "kraftlet.dev/inject";
 /// Annotation with the name of the settings' ConfigMap, in the pod's namespace. As a label: the cluster's name.
 pub const CLUSTER_ANNOTATION: &str = "kraftlet.dev/cluster";
 
+/// Label of a namespace. With `"true"`, the API server admits no eviction there that the webhook has not checked.
+pub const GUARD_LABEL: &str = "kraftlet.dev/guard-evictions";
+
 /// `manage` (the default), or `attach`: only the sidecar, beside a Kafka that is configured by other means.
 pub const MODE_ANNOTATION: &str = "kraftlet.dev/mode";
 

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::kubernetes::annotations::GUARD_LABEL;
+
 pub fn annotation<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {
     pod.get("metadata")?.get("annotations")?.get(name)?.as_str()
 }
@@ -18,6 +20,11 @@ pub fn lists(comma_separated: &str, word: &str) -> bool {
 /// The name of an object; empty if it has none.
 pub fn object_name(object: &Value) -> &str {
     object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default()
+}
+
+/// The value of [`GUARD_LABEL`].
+pub fn guard_of(namespace: &Value) -> Option<&str> {
+    text(namespace.pointer("/metadata/labels")?, GUARD_LABEL)
 }
 
 pub fn text<'a>(object: &'a Value, key: &str) -> Option<&'a str> {

@@ -23,7 +23,7 @@ mod quantity;
 
 pub use annotations::{
     ACCEPT_ANNOTATION, AGENT_CONTAINERS, CERTIFICATE_ANNOTATION, CHART_ANNOTATION, CLUSTER_ANNOTATION,
-    CONFIG_MAP_VARIABLE, CONTAINER_ANNOTATION, IMAGE_PROFILE_ANNOTATION, IMAGE_PROFILE_VARIABLE,
+    CONFIG_MAP_VARIABLE, CONTAINER_ANNOTATION, GUARD_LABEL, IMAGE_PROFILE_ANNOTATION, IMAGE_PROFILE_VARIABLE,
     IMAGE_RELEASE_VARIABLE, INIT_CONTAINER, INJECT_ANNOTATION, INJECTED_ANNOTATION, KAFKA_VERSION_ANNOTATION,
     LOGIN_MECHANISM_ANNOTATION, LOGIN_SECRET_ANNOTATION, MODE_ANNOTATION, POD_ANNOTATIONS, REFUSED_ANNOTATION,
     REPLACES_ANNOTATION, RESOURCES_ANNOTATION, RETENTION_VALUES_ANNOTATION, RETENTION_VARIABLES_ANNOTATION,
@@ -41,7 +41,9 @@ pub use container_exit::{ContainerExit, ExitSequel};
 pub(crate) use deployment_tools::deployment_tool_notes;
 pub use error::{ApiError, ApiResult};
 pub use fair_share::namespace_to_reduce;
-pub use fields::{annotation, annotation_lists, has_named, list, lists, object_name, position_of_named, text};
+pub use fields::{
+    annotation, annotation_lists, guard_of, has_named, list, lists, object_name, position_of_named, text,
+};
 pub(crate) use kubectl_forwards::KubectlForwards;
 pub(crate) use kubectl_process::KubectlProcess;
 pub use machine::{MachineObject, MachinePower, OUT_OF_SERVICE_TAINT};

@@ -27,6 +27,7 @@ use crate::webhook::disruptions::request::Disruption;
 use crate::webhook::identities::FormingClusters;
 use crate::webhook::log_end_recorder::LogEndRecorder;
 use crate::webhook::metrics::WebhookMetrics;
+use crate::webhook::namespace_guard::NamespaceGuard;
 use crate::webhook::removal_checks::{REMOVAL_TIMEOUT, RemovalChecks};
 use crate::webhook::review_paths::{
     BINDING_PATH, CHECKED_ANNOTATION, EVICTION_PATH, GUARDED_EVICTION_PATH, REVIEW_PATH,
@@ -76,6 +77,7 @@ pub struct Webhook {
     zone_copier: ZoneCopier,
     forming_clusters: FormingClusters,
     log_ends: LogEndRecorder,
+    namespace_guard: NamespaceGuard,
     pub metrics: WebhookMetrics,
 }
 
@@ -94,6 +96,7 @@ impl Webhook {
             companion_deletions: CompanionDeletions::default(),
             forming_clusters: FormingClusters::default(),
             log_ends: LogEndRecorder::default(),
+            namespace_guard: NamespaceGuard::default(),
             metrics: WebhookMetrics::default(),
         }
     }
@@ -116,7 +119,8 @@ impl Webhook {
     pub async fn keep_state(&self) {
         let reserve_memory = async || self.review_memory.acquire_many(MAX_REVIEW_MEMORY as u32).await;
         tokio::join!(
-            state_keeper::run(&self.api, &self.log_ends, reserve_memory),
+            state_keeper::run(&self.api, &self.log_ends, &self.namespace_guard, reserve_memory),
+            self.namespace_guard.run(&self.api),
             self.forming_clusters.run(&self.api),
             self.log_ends.run(&self.api, &self.metrics)
         );
@@ -244,7 +248,11 @@ impl Webhook {
         }
 
         self.check_place_in_commit(admission, tried_config_map, from).await?;
-        match inject::requested_injection(admission)? {
+        let requested = inject::requested_injection(admission)?;
+        if admission.resource.resource == "pods" && !matches!(requested, InjectionRequest::NotRequested) {
+            self.namespace_guard.expect_pod(&admission.namespace);
+        }
+        match requested {
             InjectionRequest::NotRequested => Ok(inject::plan_unrequested(admission)),
             InjectionRequest::Attach(attach) => inject::plan_attached(admission, &attach, &self.injection_config()),
             InjectionRequest::Manage { cluster: name } => self.review_managed(admission, &name, from).await,

@@ -14,6 +14,7 @@ mod disruptions;
 mod refused_scale_down;
 mod identities;
 mod log_end_recorder;
+mod namespace_guard;
 mod state_keeper;
 mod settings_changes;
 mod settings_reader;

@@ -17,6 +17,7 @@ use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, T
 use crate::state::{STATE_CONFIG_MAP, StoredSettings};
 use crate::webhook::identities;
 use crate::webhook::log_end_recorder::LogEndRecorder;
+use crate::webhook::namespace_guard::NamespaceGuard;
 use crate::workloads::Pod;
 
 /// Each round lists the Kafka pods of all namespaces.
@@ -27,9 +28,14 @@ const MAX_CONFIG_MAPS: usize = 1024;
 const MAX_CONFIG_MAPS_PER_NAMESPACE: usize = 32;
 
 /// Never returns. `reserve_memory` waits until a ConfigMap and the state may be parsed.
-pub(crate) async fn run<Permit>(api: &ApiClient, log_ends: &LogEndRecorder, reserve_memory: impl AsyncFn() -> Permit) {
+pub(crate) async fn run<Permit>(
+    api: &ApiClient,
+    log_ends: &LogEndRecorder,
+    guard: &NamespaceGuard,
+    reserve_memory: impl AsyncFn() -> Permit,
+) {
     loop {
-        match used_config_maps(api).await {
+        match used_config_maps(api, guard).await {
             Ok(config_maps) => {
                 for (namespace, name) in config_maps {
                     let _permit = reserve_memory().await;
@@ -52,9 +58,11 @@ pub(crate) async fn run<Permit>(api: &ApiClient, log_ends: &LogEndRecorder, rese
     }
 }
 
-async fn used_config_maps(api: &ApiClient) -> ApiResult<BTreeSet<(String, String)>> {
+/// Also passes the namespaces of the pods to `guard`.
+async fn used_config_maps(api: &ApiClient, guard: &NamespaceGuard) -> ApiResult<BTreeSet<(String, String)>> {
     let mut used: BTreeSet<(String, String)> = BTreeSet::new();
     let mut add = |Pod { metadata, .. }| {
+        guard.add(&metadata.namespace);
         let Some(name) = metadata.annotations.cluster.filter(|name| is_dns_name(name)) else {
             return;
         };

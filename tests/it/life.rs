@@ -303,6 +303,32 @@ fn remove_refuses_until_nothing_uses_the_disks() {
 }
 
 #[test]
+fn remove_takes_the_guard_off_with_the_last_cluster() {
+    let (path, label) = ("/api/v1/namespaces/prod", "kraftlet.dev/guard-evictions");
+    let proxied = installed();
+    let remove = |value: &str, line: &str, want: &str| {
+        proxied.objects.put(path, json!({"metadata": {"labels": {label: value}}}));
+        check(&proxied, line, 0, want);
+        proxied.objects.get(path).unwrap()["metadata"]["labels"][label].take()
+    };
+
+    // The other cluster has only pods, as with an operator, and then it is stopped.
+    proxied.objects.remove(STATEFUL_SET);
+    assert_eq!(remove("true", "remove orders --confirm", ""), "true");
+    proxied.objects.put(STATEFUL_SET, stateful_set("events", "10Gi"));
+    check(&proxied, "stop events --confirm", 0, "");
+    assert_eq!(remove("true", "remove orders --confirm", ""), "true");
+
+    proxied.objects.remove(STATEFUL_SET);
+    proxied.objects.remove(CONFIG_MAP);
+    assert_eq!(remove("true", "remove events", "Nothing has been changed"), "true");
+    assert_eq!(remove("true", "remove events --confirm", "guard-evictions is removed"), Value::Null);
+    assert_eq!(remove("false", "remove events --confirm", ""), "false");
+    proxied.objects.set_refusal(path, 403, "no permission");
+    assert_eq!(remove("true", "remove events --confirm", &format!("kubectl label namespace prod {label}-")), "true");
+}
+
+#[test]
 fn remove_deletes_nothing_of_another_cluster() {
     let proxied = FakeCluster::default();
     for (name, labels) in [

@@ -58,6 +58,8 @@ mod disruptions;
 #[cfg(test)]
 mod manifests;
 #[cfg(test)]
+mod namespace_guard;
+#[cfg(test)]
 mod pasted_commands;
 #[cfg(test)]
 mod platforms;

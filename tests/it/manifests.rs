@@ -315,7 +315,7 @@ fn webhook_ignores_pods_that_opt_out() {
 }
 
 #[test]
-fn evictions_depend_on_the_webhook_only_on_request() {
+fn other_namespaces_evict_without_the_webhook() {
     let configurations = objects();
     let webhooks = configurations.iter().flat_map(|(_, object)| object["webhooks"].as_array().into_iter().flatten());
     let mut found = Vec::new();

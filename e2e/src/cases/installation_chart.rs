@@ -161,8 +161,10 @@ impl InstallationChart<'_> {
                 !name.contains("evictions") && !name.contains("rolling-updates")
             });
         }
+        let role = want.get_mut("ClusterRole kraftlet-webhook").and_then(|role| role["rules"].as_array_mut());
+        role.context("the webhook has no role")?.retain(|rule| rule["resources"][0] != "namespaces");
         let found = self.render("checkDisruptions: false")?;
-        self.verify_equal("checkDisruptions: false removes only its own webhooks", &want, &found)
+        self.verify_equal("checkDisruptions: false removes only its own webhooks and permission", &want, &found)
     }
 
     fn compare_monitoring(&self) -> Result<()> {

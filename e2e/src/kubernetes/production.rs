@@ -20,7 +20,6 @@ impl KafkaPods<'_> {
     /// Starts the workers, and a cluster of the chart with these values.
     pub fn start_production(&mut self, values: &str) -> Result<()> {
         self.cluster.start_workers(self.context)?;
-        self.cluster.kubectl(&["label", "namespace", &self.namespace, "kraftlet.dev/guard-evictions=true"])?;
 
         let storage = format!("storage: {DISK_SIZE}");
         self.install_chart(&[BUSY_MACHINE, &storage, &self.values_for_application(), values])

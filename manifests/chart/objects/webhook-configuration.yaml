@@ -77,6 +77,7 @@ webhooks:
   # From 1.35 on, Kubernetes has set this label before.
   - name: has-no-zone
     expression: "!object.metadata.?labels[?'topology.kubernetes.io/zone'].hasValue()"
+# The webhook labels each namespace that has a Kafka pod.
 # In a namespace with the label kraftlet.dev/guard-evictions=true, no eviction is admitted without a check. The API server rejects
 # it with 500 after a failed call, and `kubectl drain` ends at that code. So there are two tries: the webhook marks an Eviction that
 # it admits in the first one, and the second one is made only without that mark.

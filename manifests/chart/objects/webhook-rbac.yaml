@@ -39,6 +39,10 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets/status]
   verbs: [patch]
+# The label kraftlet.dev/guard-evictions. The admission policy kraftlet-webhook refuses every other change.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get, patch]
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   resourceNames: [kraftlet]

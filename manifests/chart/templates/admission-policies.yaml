@@ -1,4 +1,4 @@
-# Limits the webhook to its own ConfigMap. RBAC cannot do this, because it does not restrict `create` to names.
+# Limits the webhook to its own ConfigMap, and to one label of namespaces. RBAC restricts neither `create` to names, nor `patch` to fields.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -12,12 +12,27 @@ spec:
       apiVersions: [v1]
       operations: [CREATE]
       resources: [configmaps]
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [namespaces]
   matchConditions:
   - name: is-the-webhook
     expression: request.userInfo.username == 'system:serviceaccount:kraftlet-system:kraftlet-webhook'
   validations:
-  - expression: object.metadata.name == 'kraftlet-state'
+  - expression: request.resource.resource != 'configmaps' || object.metadata.name == 'kraftlet-state'
     message: the webhook may create only the ConfigMap kraftlet-state
+  # The API server itself keeps spec and status. Every namespace has the label with its name.
+  - expression: >-
+      request.resource.resource != 'namespaces' || (
+      object.metadata.labels[?'kraftlet.dev/guard-evictions'].orValue('') == 'true' &&
+      object.metadata.labels.all(key, key in oldObject.metadata.labels || key == 'kraftlet.dev/guard-evictions') &&
+      oldObject.metadata.labels.all(key, object.metadata.labels[?key] == oldObject.metadata.labels[?key]) &&
+      object.metadata.?annotations == oldObject.metadata.?annotations &&
+      object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+      object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
+      object.metadata.?generateName == oldObject.metadata.?generateName)
+    message: the webhook may only add the label kraftlet.dev/guard-evictions=true to a namespace
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

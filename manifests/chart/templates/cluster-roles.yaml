@@ -32,6 +32,12 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets/status]
   verbs: [patch]
+{{- if include "kraftlet.checksDisruptions" . }}
+# The label kraftlet.dev/guard-evictions. The admission policy kraftlet-webhook refuses every other change.
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [get, patch]
+{{- end }}
 {{- if not (.Values.webhook).certificateSecret }}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]

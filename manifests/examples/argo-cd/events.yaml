@@ -23,8 +23,6 @@ spec:
     automated: {prune: true, selfHeal: true}
     # Do not add Force=true or Replace=true. Together they delete the StatefulSets, which stops all pods.
     syncOptions: [CreateNamespace=true, PruneLast=true]
-    managedNamespaceMetadata:
-      labels: {kraftlet.dev/guard-evictions: "true"}
     retry:
       # The webhook refuses to remove nodes until they are drained, which can take hours.
       limit: -1

@@ -1,5 +1,5 @@
 # A Kafka cluster, for helm-controller 1.4 or newer. Replace the repository with your copy of this one.
-# The namespace is not in this file, because its deletion would delete the disks. Give it the label kraftlet.dev/guard-evictions=true.
+# The namespace is not in this file, because its deletion would delete the disks.
 # If you keep it in git, annotate it with kustomize.toolkit.fluxcd.io/prune: disabled.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository

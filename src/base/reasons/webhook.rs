@@ -79,7 +79,8 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     DiskHiddenByImage,
 
     /// An eviction or a step of a rolling update is refused, because Kafka runs and the webhook cannot find out whether
-    /// the pod is needed.
+    /// the pod is needed. `doctor` also reports a namespace that the webhook could not
+    /// [guard](../how-to/restart-nodes.md#guard-a-namespace).
     ///
     /// Let the webhook [reach the agent](../how-to/restart-nodes.md#before-a-drain), or [stop the pod
     /// anyway](../how-to/restart-nodes.md#stop-a-pod-anyway).

@@ -5,19 +5,21 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::base::Reason;
 use crate::base::reporting::ShellQuoted;
-use crate::kubernetes::{ApiResource, ApiResult, CLUSTER_ANNOTATION, REPLACES_ANNOTATION, annotation, object_name};
+use crate::base::{Reason, error_chain};
+use crate::kubernetes::{
+    ApiResource, ApiResult, CLUSTER_ANNOTATION, GUARD_LABEL, REPLACES_ANNOTATION, annotation, guard_of, object_name,
+};
 use crate::manifest;
 use crate::on_call::{Cell, render_table};
 use crate::operations::life::claim_owners;
 use crate::operations::life::leftovers::{CaLocation, Leftovers};
 use crate::operations::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::program::{CommandError, CommandOutput, Exit};
-use crate::session::{ClusterArgs, StepError, sets_of_cluster};
+use crate::session::{ClusterArgs, StepError, list_labelled_pods, sets_of_cluster};
 use crate::workloads::StatefulSet;
 
 #[derive(Debug, Args)]
@@ -27,7 +29,8 @@ use crate::workloads::StatefulSet;
   kubectl kraftlet remove events --namespace prod --confirm
 
 This cannot be undone. The command refuses while the cluster runs or is only stopped. It also works after the namespace \
-was deleted. After an interruption, run it again.
+was deleted. After an interruption, run it again. With the last cluster of a namespace, it also removes the label \
+kraftlet.dev/guard-evictions=true, or prints the command for that.
 
 Required permissions: list pods, statefulsets and persistentvolumeclaims; get and list configmaps and secrets, the latter \
 also in the namespace of the CAs; with --confirm also patch configmaps and secrets, and delete what is listed.
@@ -73,6 +76,17 @@ pub(crate) fn remove(global: &ClusterArgs, args: &KubectlRemoveArgs) -> Result<C
         } else {
             progress
                 .print(&format!("Nothing has been changed. To delete all this, which cannot be undone:\n  {command}"));
+        }
+        if args.confirm
+            && let Err(error) = remove_guard(cluster).await
+        {
+            progress.print(&format!(
+                "The label {GUARD_LABEL} is not removed: {}\nUnless the namespace has another cluster, run:\n  \
+                 kubectl label namespace {} {GUARD_LABEL}-{}",
+                error_chain(&error),
+                cluster.api.namespace(),
+                cluster.flags
+            ));
         }
         Ok(())
     });
@@ -126,6 +140,28 @@ async fn delete_all(cluster: &NamedCluster, ca: &CaLocation) -> Result<(), StepE
     let remaining = Leftovers::find(cluster, ca).await?;
     let titles = Vec::from_iter(remaining.all().map(|leftover| leftover.title.as_str()));
     if titles.is_empty() { Ok(()) } else { Err(titles.join(", ").into()) }
+}
+
+/// After the last cluster, the evictions in its namespace no longer depend on the webhook. Another value than the webhook's
+/// is a person's choice, and stays.
+async fn remove_guard(cluster: &NamedCluster) -> ApiResult<()> {
+    let NamedCluster { api, progress, .. } = cluster;
+    let sets: Vec<StatefulSet> = cluster.list(ApiResource::STATEFUL_SETS).await?;
+    let has_set = sets.iter().any(|set| set.config_map().is_some() && set.metadata.deletion_timestamp.is_none());
+    if has_set || list_labelled_pods(api).await?.iter().any(|pod| pod.has_agent()) {
+        return Ok(());
+    }
+
+    let path = ApiResource::NAMESPACES.cluster_scoped(api.namespace())?;
+    let namespace: Value = api.find(&path).await?.unwrap_or_default();
+    if guard_of(&namespace) == Some("true") {
+        api.patch(&path, &json!({"metadata": {"labels": {GUARD_LABEL: null}}})).await?;
+        progress.print(&format!(
+            "Namespace {} has no other cluster, so its label {GUARD_LABEL} is removed.",
+            api.namespace()
+        ));
+    }
+    Ok(())
 }
 
 async fn find_unused(cluster: &NamedCluster, ca: &CaLocation) -> Result<Leftovers, StepError> {

@@ -10,12 +10,13 @@ use crate::agent_api::NOT_QUERIED;
 use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, NextCommand};
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, text};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, GUARD_LABEL, guard_of, has_named, list};
 use crate::session;
 use crate::session::ClusterSession;
 use crate::workloads::ClusterPod;
 
-const GUARD_LABEL: &str = "kraftlet.dev/guard-evictions";
+/// The webhook of the configuration `kraftlet` that the label of a namespace turns on.
+const GUARD_WEBHOOK: &str = "guarded-evictions.kraftlet.dev";
 
 /// Any present fault would show here a second time.
 pub(super) async fn check_next_stop(session: &ClusterSession, report: &mut DoctorReport) {
@@ -38,7 +39,7 @@ pub(super) async fn check_next_stop(session: &ClusterSession, report: &mut Docto
         };
         report.add_check(finding.map(|finding| finding.with_next(NextCommand::Check)));
     }
-    report.notes.extend(unguarded_namespace(api).await);
+    check_guard(api, report).await;
 }
 
 /// The refusal of a dry run, if the webhook does not reach the agent. Other refusals end by themselves.
@@ -51,13 +52,30 @@ async fn unchecked_eviction(api: &ApiClient, pod: &ClusterPod) -> Option<String>
     }
 }
 
-async fn unguarded_namespace(api: &ApiClient) -> Option<BoundedText> {
+/// A person may have turned the guard off. But a missing label is a failure of the webhook.
+async fn check_guard(api: &ApiClient, report: &mut DoctorReport) {
     let name = api.namespace();
-    let namespace: Value = api.get(&ApiResource::NAMESPACES.cluster_scoped(name).ok()?).await.ok()?;
-    if text(namespace.pointer("/metadata/labels")?, GUARD_LABEL) == Some("true") {
-        return None;
+    let Ok(namespace) = read(api, ApiResource::NAMESPACES, name).await else { return };
+    let guard = guard_of(&namespace);
+    if guard == Some("true") {
+        return;
     }
-    Some(BoundedText::new(format_args!(
-        "evictions are not checked while the webhook is down; to make them wait: kubectl label namespace {name} {GUARD_LABEL}=true"
-    )))
+
+    let advice = format!(
+        "evictions are not checked while the webhook is down; to make them wait: kubectl label namespace {name} \
+         {GUARD_LABEL}=true --overwrite"
+    );
+    match read(api, ApiResource::MUTATING_WEBHOOKS, "kraftlet").await {
+        Ok(configuration) if !has_named(list(Some(&configuration), "webhooks"), GUARD_WEBHOOK) => {}
+        Ok(_) if guard.is_none() => {
+            let object = CheckedObject::new(DoctorArea::Installation, format_args!("namespace {name}"));
+            let cause = format_args!("the webhook has not set its label, so {advice}");
+            report.add_check([object.warning(Reason::DisruptionUnchecked, cause)]);
+        }
+        Ok(_) | Err(_) => report.notes.push(BoundedText::new(advice)),
+    }
+}
+
+async fn read(api: &ApiClient, resource: ApiResource, name: &str) -> ApiResult<Value> {
+    api.get(&resource.cluster_scoped(name)?).await
 }

@@ -251,9 +251,27 @@ fn cluster_that_works_is_checked_for_its_next_stop() {
     let proxied = cluster();
     proxied.objects.set_refusal(&format!("{POD}/eviction"), 429, "the agent of events-1 cannot be queried: refused");
     check_first(&proxied, 0, "DisruptionUnchecked", "cannot be queried", CHECK);
-    for (value, has_note) in [("false", true), ("true", false)] {
-        let namespace = json!({"metadata": {"labels": {"kraftlet.dev/guard-evictions": value}}});
-        proxied.objects.put("/api/v1/namespaces/prod", namespace);
-        assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "doctor").1.contains("kubectl label namespace prod"), has_note);
+}
+
+#[test]
+fn missing_guard_is_a_failure_only_if_evictions_are_checked() {
+    let (label, checked) = ("kraftlet.dev/guard-evictions", Some("guarded-evictions.kraftlet.dev"));
+    for (labels, webhook, has_advice, want_warnings) in [
+        (json!({}), checked, true, 1),
+        (json!({label: "false"}), checked, true, 0),
+        (json!({label: "true"}), checked, false, 0),
+        (json!({}), Some("pods.kraftlet.dev"), false, 0),
+        (json!({}), None, true, 0),
+    ] {
+        let proxied = cluster();
+        proxied.objects.put("/api/v1/namespaces/prod", json!({"metadata": {"labels": labels}}));
+        if let Some(name) = webhook {
+            install(&proxied.objects);
+            proxied.objects.edit(MUTATING, |configuration| configuration["webhooks"][0]["name"] = json!(name));
+        }
+
+        let printed = run_plugin(&proxied, PROXY_SCRIPT, "doctor").1;
+        let found = (printed.contains(&format!("{label}=true")), printed.matches("DisruptionUnchecked").count());
+        assert_eq!(found, (has_advice, want_warnings), "{labels} {webhook:?}: {printed}");
     }
 }

@@ -35,8 +35,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 fn disrupt(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    set_guard(kafka, true)?;
     kafka.install_chart(&[ANONYMOUS_CLIENTS, GRACE_PERIOD])?;
+    expect_guard(kafka, "true")?;
     without_settings_or_signer(kafka)?;
     kafka.restrict_permissions()?;
     without_webhook(kafka)?;
@@ -186,12 +186,12 @@ fn single_replica(kafka: &KafkaPods<'_>) -> Result<()> {
 fn without_webhook(kafka: &KafkaPods<'_>) -> Result<()> {
     while_down(kafka, "webhook", || {
         expect_refused(kafka, "events-1", r#"failed calling webhook "guarded-evictions.kraftlet.dev""#)?;
-        set_guard(kafka, false)?;
-        kafka.context.eventually("a namespace without the label does not depend on the webhook", || {
+        set_guard(kafka, "=false")?;
+        kafka.context.eventually("an unguarded namespace does not depend on the webhook", || {
             try_eviction(kafka, "events-1")?.require_success("the eviction")
         })?;
         expect_dry_run(kafka, r#"failed calling webhook "restart-evictions.kraftlet.dev""#)?;
-        set_guard(kafka, true)
+        set_guard(kafka, "=true")
     })?;
     expect_dry_run(kafka, "can stop now")
 }
@@ -326,9 +326,17 @@ fn expect_dry_run(kafka: &KafkaPods<'_>, want: &str) -> Result<()> {
     })
 }
 
-fn set_guard(kafka: &KafkaPods<'_>, is_guarded: bool) -> Result<()> {
-    let change = if is_guarded { format!("{GUARD_LABEL}=true") } else { format!("{GUARD_LABEL}-") };
-    kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, &change]).map(drop)
+/// `change` follows the name of the label in `kubectl label`.
+pub(super) fn set_guard(kafka: &KafkaPods<'_>, change: &str) -> Result<()> {
+    kafka.kubectl(&["label", "namespace", &kafka.namespace, "--overwrite", &format!("{GUARD_LABEL}{change}")]).map(drop)
+}
+
+pub(super) fn expect_guard(kafka: &KafkaPods<'_>, want: &str) -> Result<()> {
+    let path = format!("{{.metadata.labels.{}}}", GUARD_LABEL.replace('.', r"\."));
+    kafka.context.eventually(&format!("the label {GUARD_LABEL} is {want:?}"), || {
+        let found = kafka.field("namespace", &kafka.namespace, &path)?;
+        wait::holds(found == want, || found)
+    })
 }
 
 /// The lines in the API server's log about failed calls that it has ignored.

@@ -75,7 +75,6 @@ pub(super) fn start<'a, 'b>(kafka: &'a mut KafkaPods<'b>) -> Result<RealDelivery
     let flux = Flux::start(kafka)?;
     let git = ServedRepository::new(kafka, flux)?;
     kafka.cluster.kubectl(&["create", "namespace", &kafka.namespace])?;
-    kafka.cluster.kubectl(&["label", "namespace", &kafka.namespace, "kraftlet.dev/guard-evictions=true"])?;
 
     apply_example(kafka, &ServedRepository::<Flux>::example("events")?)?;
     git.install_kraftlet(kafka)?;
