@@ -14,6 +14,7 @@ pub(super) mod clients;
 mod combined;
 mod company_ca;
 mod copied_truststore;
+mod default_guards;
 mod disruptions;
 mod drain;
 mod expired_leaves;
@@ -85,11 +86,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
     };
     let commits = |name, body| case(USUAL, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
     let latest_upgrade =
-        before_installation(USUAL, "upgrade-from-release/16c9e17", COMBINED_PODS, upgrade::from_16c9e17);
+        before_installation(USUAL, "upgrade-from-release/4d037e3", COMBINED_PODS, upgrade::from_4d037e3);
 
     vec![
         // The gate's pods run alone, so that its result does not depend on how a machine shares its CPU time.
         TestCase { weight: WHOLE_MACHINE, ..with_history(latest_upgrade) },
+        with_history(before_installation(USUAL, "upgrade-from-release/16c9e17", COMBINED_PODS, upgrade::from_16c9e17)),
         with_history(before_installation(USUAL, "upgrade-from-release/ece09e2", COMBINED_PODS, upgrade::from_ece09e2)),
         with_history(before_installation(USUAL, "upgrade-from-release/bc5418f", COMBINED_PODS, upgrade::from_bc5418f)),
         with_history(before_installation(USUAL, "upgrade-from-release/8ab23fb", COMBINED_PODS, upgrade::from_8ab23fb)),
@@ -104,6 +106,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         commits("random-commits", random_commits::all_keys),
         case(USUAL, "disruptions", COMBINED_PODS, disruptions::run),
         case(USUAL, "chart", &[], chart::run).needs([GO]),
+        before_installation(USUAL, "default-guards", &[], default_guards::run),
         case(USUAL, "production", production::PODS, production::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
@@ -183,6 +186,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
             ..case(USUAL, "faults", COMBINED_PODS, random_faults::run).needs(WORKERS)
         },
         case(OLDEST, "oldest/chart", &[], chart::run).needs([GO]),
+        before_installation(OLDEST, "oldest/default-guards", &[], default_guards::run),
         case(OLDEST, "oldest/admission", COMBINED_PODS, admission::webhook),
         case(OLDEST, "oldest/combined", COMBINED_PODS, combined::renew_and_evict),
         case(NEWEST, "admission", COMBINED_PODS, admission::webhook_and_policies),

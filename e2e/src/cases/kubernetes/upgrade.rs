@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
+use crate::cases::kubernetes::disruptions::expect_guard;
 use crate::cases::kubernetes::effective_state::EffectiveState;
 use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
@@ -33,8 +34,12 @@ const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
+pub(super) fn from_4d037e3(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    upgrade_and_roll_back(kafka, "4d037e32", &format!("{GUIDE}#Back to 0.8.0"))
+}
+
 pub(super) fn from_16c9e17(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    upgrade_and_roll_back(kafka, "16c9e17", &format!("{GUIDE}#Back to 0.7.0"))
+    upgrade_and_roll_back(kafka, "16c9e17", &format!("{OLDER_GUIDE}#Back to 0.7.0"))
 }
 
 pub(super) fn from_ece09e2(kafka: &mut KafkaPods<'_>) -> Result<()> {
@@ -108,6 +113,7 @@ fn upgrade_without_restart(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Re
     let template = || kafka.field("statefulset", "events", "{.metadata.uid} {.spec.template}");
     let old_template = template()?;
     reader.follow(UPGRADE_OF_SERVERS)?;
+    expect_guard(kafka, "true")?;
     upgrade_chart_with_file(reader)?;
     kafka.context.verify("the new chart restarts no pod", template()? == old_template)
 }
