@@ -35,6 +35,7 @@ impl RefusedStart<'_> {
         match reason {
             Reason::LogDirClusterIdMismatch => self.for_foreign_disk(),
             Reason::LogDirNested if self.is_inside_other_cluster() => self.for_former_cluster(),
+            Reason::LogDirsChanged => self.for_former_cluster(),
             Reason::MetadataVersionTooNew => self.for_unused_disk(),
             Reason::RecoveryRecordMissing => self.for_lost_recovery(),
             Reason::RecoveryNeeded => vec![format!(

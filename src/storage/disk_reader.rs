@@ -18,7 +18,7 @@ use crate::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, Met
 use crate::storage::file_names::{SubDirectoryType, base_offset};
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
-    ObservedStorage, ProcessUser, WriteAccess,
+    ObservedStorage, ProcessUser, UnusedLogDir, WriteAccess,
 };
 use crate::storage::{empty_files, file_names, finalized_level};
 
@@ -59,12 +59,16 @@ fn with_cluster_id(path: &Path) -> Option<(PathBuf, String)> {
 }
 
 /// Other charts have the log directory at the root of the volume, or in a folder such as `kafka-log0` or `kafka/data`.
-fn find_unused_dirs(dirs: &[ObservedLogDir]) -> Vec<PathBuf> {
+fn find_unused_dirs(dirs: &[ObservedLogDir]) -> Vec<UnusedLogDir> {
     let mut candidates = BTreeSet::new();
     for dir in dirs {
         let is_formatted = dir.contents().is_some_and(|contents| contents.meta_properties != ObservedFile::Absent);
-        let parent = parent_dir(&dir.path);
         let Some(access) = dir.access() else { continue };
+        let parent = match &dir.state {
+            // The root of the volume, if the folders in between are missing too.
+            LogDirState::Missing { ancestor, .. } if !is_folder_on(parent_dir(ancestor), access.device) => ancestor,
+            _ => parent_dir(&dir.path),
+        };
         if is_formatted || !is_folder_on(parent, access.device) {
             continue;
         }
@@ -80,7 +84,16 @@ fn find_unused_dirs(dirs: &[ObservedLogDir]) -> Vec<PathBuf> {
     let used = BTreeSet::from_iter(used.map(|contents| (contents.access.device, contents.access.inode)));
     candidates.retain(|path| path.join(file_names::META_PROPERTIES).is_file());
     candidates.retain(|path| fs::metadata(path).is_ok_and(|found| !used.contains(&(found.dev(), found.ino()))));
-    Vec::from_iter(candidates)
+    candidates.into_iter().map(observe_unused_dir).collect()
+}
+
+/// A directory that cannot be listed may have partitions.
+fn observe_unused_dir(path: PathBuf) -> UnusedLogDir {
+    let is_partition =
+        |entry: fs::DirEntry| file_names::is_partition(&entry.file_name().to_string_lossy()) && is_dir(&entry);
+    let has_topics = fs::read_dir(&path).ok().is_none_or(|entries| entries.flatten().any(is_partition));
+    let cluster_id = with_cluster_id(&path).map(|(_, cluster_id)| cluster_id);
+    UnusedLogDir { cluster_id, has_partitions: has_topics || has_metadata_records(&path), path }
 }
 
 fn folders_in(path: &Path, device: u64) -> Vec<PathBuf> {

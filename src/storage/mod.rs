@@ -31,7 +31,7 @@ pub use inspect::{LogDirStatus, StorageCheck};
 pub use metadata_dir::needs_quorum_query;
 pub use observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
-    ObservedStorage, ProcessUser, WriteAccess,
+    ObservedStorage, ProcessUser, UnusedLogDir, WriteAccess,
 };
 pub use outdated_disk::{OutdatedDiskRisk, check_outdated_broker, check_outdated_voter};
 pub use plan::{DirectoryType, LogDirOutcome, PlannedLogDir, StoragePlan, plan_storage};

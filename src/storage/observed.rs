@@ -16,9 +16,18 @@ pub struct ObservedStorage {
     pub process: ProcessUser,
     pub dirs: Vec<ObservedLogDir>,
     /// Formatted log directories that were not requested, on the volumes of unformatted ones.
-    pub unused_dirs: Vec<PathBuf>,
+    pub unused_dirs: Vec<UnusedLogDir>,
     /// The directories above the requested ones that are formatted, each with its cluster id.
     pub outer_dirs: BTreeMap<PathBuf, String>,
+}
+
+#[derive(Debug, Clone)]
+pub struct UnusedLogDir {
+    pub path: PathBuf,
+    /// `None` if its `meta.properties` is not valid.
+    pub cluster_id: Option<String>,
+    /// A metadata log with records counts as one.
+    pub has_partitions: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

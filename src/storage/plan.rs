@@ -89,6 +89,7 @@ pub fn plan_storage(
         }
     }
     check_outer_dirs(&mut check, &log_dirs);
+    check_unused_dirs(&mut check);
     check_failing_disks(&mut check, &log_dirs);
     check_directory_ids(&mut check, &log_dirs);
     let initial_voters = metadata_dir::evaluate(&mut check, &log_dirs);
@@ -97,7 +98,7 @@ pub fn plan_storage(
     }
     let may_begin_log = may_begin_log(&check, &log_dirs, initial_voters);
     let mut plan = StoragePlan { steps: Vec::new(), directories: Vec::new(), notes: check.notes, may_begin_log };
-    plan.notes.extend(observed.unused_dirs.iter().map(|path| unused_dir_warning(path)));
+    plan.notes.extend(observed.unused_dirs.iter().map(|dir| unused_dir_warning(&dir.path)));
     let mut needed_space = BTreeMap::new();
     for InspectedLogDir { dir, status } in log_dirs {
         let outcome = match status {
@@ -133,7 +134,7 @@ fn may_begin_log(check: &StorageCheck<'_>, log_dirs: &[InspectedLogDir<'_>], vot
     desired.roles.is_controller() && is_new && !is_observer && !follows_leader
 }
 
-/// This is no refusal, because a user may have set a damaged log directory aside there.
+/// For this cluster, that is no refusal, because a user may have set a damaged log directory aside there.
 fn unused_dir_warning(path: &Path) -> Finding {
     let message = format!(
         "{} is a formatted log directory that the settings do not name, so Kafka starts without its records; to use \
@@ -246,6 +247,28 @@ fn check_outer_dirs(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir<'_
                 let found = format!("is inside {outer}, a log directory of cluster.id {}", quoted(cluster_id));
                 check.refuse_dir(&dir.path, Reason::LogDirNested, &found);
             }
+        }
+    }
+}
+
+/// Refuses to format beside the partitions of another cluster: a rollout would replace that cluster with an empty one.
+fn check_unused_dirs(check: &mut StorageCheck<'_>) {
+    let StorageCheck { observed, desired, .. } = *check;
+    for dir in observed.unused_dirs.iter().filter(|dir| dir.has_partitions) {
+        let owner = match &dir.cluster_id {
+            Some(id) if id != desired.cluster_id.as_str() => format!("cluster.id {}", quoted(id)),
+            // A cluster that has run may have set its own damaged directory aside.
+            None if desired.formation == ClusterFormation::NeverFormed => "an unknown cluster".to_owned(),
+            Some(_) | None => continue,
+        };
+        // `check_outer_dirs` refuses those.
+        if !observed.outer_dirs.contains_key(&dir.path) {
+            let message = format!(
+                "{} has partitions of {owner}, so no empty log directory is formatted on its volume; if that cluster \
+                 will never run again, rename the meta.properties there",
+                dir.path.display()
+            );
+            check.refuse(Reason::LogDirsChanged, message);
         }
     }
 }

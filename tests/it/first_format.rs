@@ -1,4 +1,4 @@
-//! `init` formats a disk for the release that reads it, and never inside another cluster.
+//! `init` formats a disk for the release that reads it, and never inside or beside another cluster.
 
 use std::fs;
 use std::process::Output;
@@ -39,6 +39,42 @@ fn directory_inside_another_cluster_is_not_formatted() {
 
     // A directory that is formatted already is not refused for its neighbours.
     format_outer_directory(&cluster, "q0vKzSbHQm6oXGrJv8mYmA");
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+}
+
+#[test]
+fn directory_beside_other_partitions_is_not_formatted() {
+    let other = "version=1\ncluster.id=q0vKzSbHQm6oXGrJv8mYmA\nnode.id=1\n";
+    for (folder, meta, partition) in [
+        ("pods/demo-0/former", other, "orders-0"),
+        ("pods/demo-0/kafka/data", other, "__cluster_metadata-0"),
+        ("pods/demo-0/former", "version=0\nbroker.id=1\n", "orders-0"),
+    ] {
+        let cluster = LocalCluster::new(&["--replicas", "1"]);
+        let meta_file = format!("{folder}/meta.properties");
+        write(&cluster, &meta_file, meta);
+        assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 0, &[]);
+
+        write(&cluster, &format!("{folder}/{partition}/00000000000000000000.log"), "records");
+        let before = cluster.files("pods");
+        let want = [folder, "[LogDirsChanged]", "kubectl delete pod -l kraftlet.dev/cluster=demo", "rename the meta"];
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &want);
+        assert!(cluster.files("pods") == before && !cluster.path(DISK).exists());
+
+        fs::rename(cluster.path(&meta_file), cluster.path(&format!("{meta_file}.old"))).unwrap();
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+
+        write(&cluster, &meta_file, meta);
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    }
+}
+
+#[test]
+fn directory_beside_own_partitions_is_formatted() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    write(&cluster, &format!("{DISK}/orders-0/00000000000000000000.log"), "records");
+    fs::rename(cluster.path(DISK), cluster.path("pods/demo-0/damaged")).unwrap();
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
 }
 

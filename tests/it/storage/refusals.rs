@@ -771,6 +771,6 @@ fn log_directory_of_another_chart_is_named() {
         assert!(observe_disk(&wanted).unused_dirs.is_empty());
 
         fs::remove_file(wanted.log_dirs[1].join("meta.properties")).unwrap();
-        assert_eq!(observe_disk(&wanted).unused_dirs, [other]);
+        assert_eq!(Vec::from_iter(observe_disk(&wanted).unused_dirs.into_iter().map(|dir| dir.path)), [other]);
     }
 }
