@@ -216,7 +216,7 @@ pub fn smallest_unit_key(key: &str) -> &str {
 /// The value of one of [`keys_in_all_units`] as a value of the first. Each negative retention means no limit.
 pub fn in_smallest_unit(key: &str, value: &str) -> String {
     let value = value.trim();
-    let factor = match key.rsplit('.').next() {
+    let factor = match key.rsplit('.').next().filter(|_| smallest_unit_key(key) != key) {
         Some("hours") => 3_600_000,
         Some("minutes") => 60_000,
         _ => return value.to_owned(),

@@ -9,9 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::{Finding, Reason};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
+use crate::cluster::record_keys::is_misspelt_for_records;
 use crate::cluster::{finding, schema_check};
 use crate::kafka;
 use crate::kafka::{ConfigLineEffect, KafkaVersion};
+
+/// Each key that Kafka does not define is compared with all that it does. The webhook leaves longer lists to `init`.
+pub(super) const MAX_LINES_OUTSIDE_POD: usize = 256;
 
 /// A message for each rule that the lines violate, with the origin of the line.
 pub(super) fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
@@ -122,6 +126,26 @@ pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict
     messages(lines, version).filter(|(effect, _)| is_refused(effect)).map(|(_, message)| message).collect()
 }
 
+/// A message for each line that Kafka ignores, although it is plainly meant to decide the fate of records. A newer release
+/// than the known ones may have any key.
+pub(crate) fn misspelt_for_records(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
+    let is_misspelt = |line: &&PropertyLine| {
+        version.is_known()
+            && is_misspelt_for_records(&line.key, &kafka::config_line_effect(version, &line.key, &line.value))
+    };
+    let misspelt = Vec::from_iter(lines.iter().filter(is_misspelt).cloned());
+    messages(&misspelt, version).map(|(_, message)| message).collect()
+}
+
+/// A refusal for each of those that a change adds. A cluster that runs with one can still make other changes.
+pub(crate) fn added_misspellings(before: &[PropertyLine], now: &[PropertyLine], version: KafkaVersion) -> Vec<Finding> {
+    let known = BTreeSet::from_iter(before.iter().map(|line| &line.key));
+    let added = now.iter().filter(|line| !known.contains(&line.key)).take(MAX_LINES_OUTSIDE_POD);
+    let refusal =
+        |message| Finding::refusal(Reason::PropertiesUnused, format!("want a correct key in place of {message}"));
+    misspelt_for_records(&Vec::from_iter(added.cloned()), version).into_iter().map(refusal).collect()
+}
+
 /// A warning or a note for each line that Kafka would ignore, with the line's origin.
 pub(crate) fn ignored_findings(lines: &[PropertyLine], version: KafkaVersion) -> Vec<Finding> {
     let ignored = messages(lines, version).filter_map(|(effect, message)| match effect {
@@ -147,8 +171,11 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
     let listeners = protocols.flat_map(|line| line.value.split(',')).filter_map(|entry| Some(entry.split_once(':')?.0));
     let listeners: Vec<&str> = listeners.collect();
     lines.iter().filter_map(move |line| {
-        let effect = effect_of_unknown_listener(&line.key, &listeners)
+        let mut effect = effect_of_unknown_listener(&line.key, &listeners)
             .unwrap_or_else(|| kafka::config_line_effect(version, &line.key, &line.value));
+        if effect == ConfigLineEffect::Unknown && is_misspelt_for_records(&line.key, &effect) {
+            effect = ConfigLineEffect::UnknownLogKey;
+        }
         let ignored = format!("Kafka {} ignores this key", version.nearest_known());
         let message = match &effect {
             ConfigLineEffect::Used => return None,

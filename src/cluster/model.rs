@@ -99,9 +99,14 @@ pub struct ClusterNode {
 }
 
 impl Templates {
+    /// The directory with the metadata log.
+    pub(crate) fn metadata_folder(&self) -> Option<&Template> {
+        self.metadata_log_dir.as_ref().or(self.log_dirs.first())
+    }
+
     /// `log.dirs` of a node. A dedicated controller has no partitions, so it needs only the disk with its metadata log.
     pub fn log_dirs_of(&self, roles: ProcessRoles) -> &[Template] {
-        match self.metadata_log_dir.as_ref().or(self.log_dirs.first()) {
+        match self.metadata_folder() {
             Some(metadata_log_dir) if !roles.is_broker() => slice::from_ref(metadata_log_dir),
             _ => &self.log_dirs,
         }

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::base::{Finding, HasReason, Reason, Severity};
 use crate::cluster::derived_properties::RenderContext;
+use crate::cluster::kafka_rules::MAX_LINES_OUTSIDE_POD;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
 use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal, property_warning};
@@ -29,9 +30,6 @@ pub struct CheckedProperties {
 
 /// Begins each warning about an input that `init` refuses.
 pub(crate) const INIT_WILL_REFUSE: &str = "init will refuse: ";
-
-/// Each key that Kafka does not define is compared with all that it does. The webhook leaves longer lists to `init`.
-const MAX_LINES_OUTSIDE_POD: usize = 256;
 
 /// `user_lines` have increasing precedence.
 pub fn node_properties(
@@ -91,10 +89,11 @@ pub fn pool_warnings(
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
     warnings.extend(property_readers::misplaced_properties(cluster, &[]).iter().map(render));
+    warnings.extend(new_cluster_warnings(&checked.properties.lines, cluster));
 
     for ignored in kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version) {
         // With `strictProperties`, most of these are among the refusals.
-        let is_reported = checked.findings.iter().any(|finding| finding.message == ignored.message);
+        let is_reported = warnings.iter().any(|warning| warning.contains(&ignored.message));
         if ignored.severity == Severity::Warning && !is_reported {
             warnings.push(ignored.message);
         }
@@ -103,6 +102,12 @@ pub fn pool_warnings(
     // The callers drop the last of many.
     warnings.sort_by_key(|warning| !warning.starts_with(INIT_WILL_REFUSE));
     warnings
+}
+
+/// A warning for each of these lines that `init` refuses only in a new cluster.
+pub(crate) fn new_cluster_warnings(lines: &[PropertyLine], cluster: &Cluster) -> Vec<String> {
+    let misspelt = kafka_rules::misspelt_for_records(lines, cluster.kafka_version);
+    misspelt.iter().map(|message| format!("{INIT_WILL_REFUSE}in a new cluster, {message}")).collect()
 }
 
 /// The messages with which `init` would refuse the first pod of a pool, unless one of its files replaces a line.

@@ -1,10 +1,12 @@
-//! The keys that decide how long Kafka keeps records, and which of two values keeps less.
+//! The keys that decide how long Kafka keeps records and committed offsets, and which of two values keeps less.
 
 pub const RETENTION_TIME: &str = "log.retention.ms";
 pub const CLEANUP_POLICY: &str = "log.cleanup.policy";
+pub(crate) const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 
-/// Each key with its default, which is the same in all supported releases (`ServerLogConfigs`, `CleanerConfig`).
-pub(crate) const RETENTION_DEFAULTS: [(&str, &str); 7] = [
+/// Each key with its default, which is the same in all supported releases (`ServerLogConfigs`, `CleanerConfig`,
+/// `GroupCoordinatorConfig`).
+pub(crate) const RETENTION_DEFAULTS: [(&str, &str); 8] = [
     ("log.cleaner.delete.retention.ms", "86400000"),
     ("log.cleaner.min.compaction.lag.ms", "0"),
     (CLEANUP_POLICY, "delete"),
@@ -12,6 +14,7 @@ pub(crate) const RETENTION_DEFAULTS: [(&str, &str); 7] = [
     ("log.local.retention.ms", "-2"),
     ("log.retention.bytes", "-1"),
     (RETENTION_TIME, "604800000"),
+    (OFFSETS_RETENTION, "10080"),
 ];
 
 pub fn is_retention(key: &str) -> bool {

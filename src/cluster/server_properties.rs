@@ -69,6 +69,17 @@ impl ServerProperties {
 }
 
 impl PropertiesByRole {
+    /// Those of all roles.
+    pub(crate) fn all_lines(&self) -> Vec<PropertyLine> {
+        let mut lines = Vec::new();
+        for (name, properties) in self.by_name() {
+            lines.extend(
+                properties.iter().map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings(name))),
+            );
+        }
+        lines
+    }
+
     /// The value that a node with these roles gets.
     pub(crate) fn value(&self, roles: ProcessRoles, key: &str) -> Option<&String> {
         let groups = self.by_name().into_iter().filter(|(group, _)| applies(group, key, roles));

@@ -63,6 +63,11 @@ fn refusals(mounted: &NodeInputs, accepted: Option<&NodeInputs>) -> Result<Vec<D
         let cause = format!("this pod cannot start again: {}", error_chain(&refusal));
         findings.push(storage.critical(refusal.reason(), cause).with_next(NextCommand::Explain));
     }
+    // The next pod may have a variable that this one lacks.
+    if let Err(refusal) = node::RetentionNote::check(mounted) {
+        let cause = format!("the next pod starts only if it has a new variable or file: {}", refusal.message());
+        findings.push(storage.warning(refusal.reason(), cause).with_next(NextCommand::Explain));
+    }
     let started_with = &accepted.unwrap_or(mounted).cluster;
     let source = CheckedObject::of_pod(DoctorArea::Files, &pod, "mounted certificate");
     for refusal in node::certificate_refusals(mounted, started_with, SystemTime::now()) {

@@ -30,7 +30,7 @@ const HISTORY: Duration = Duration::from_secs(6 * 60 * 60);
 const MIN_HISTORY: Duration = Duration::from_secs(60 * 60);
 
 /// Whether the file system of a device (`8:1`) is read-only, by the super options in `/proc/self/mountinfo`
-/// (proc_pid_mountinfo(5)). The options of a single mount do not matter: the sidecar's own mounts are read-only. After
+/// (proc_pid_mountinfo(5)). The options of a single mount do not matter: the sidecar's own may be read-only. After
 /// an error, newer kernels show `emergency_ro` for ext4 instead of `ro` (observed with Linux 6.18).
 pub fn is_read_only(mountinfo: &str, device: &str) -> bool {
     mountinfo.lines().any(|line| {

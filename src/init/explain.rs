@@ -118,6 +118,7 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
     let wanted = node::required_storage(inputs)?;
+    storage::check_retention(inputs, &wanted)?;
     let found = node::observe_storage(&wanted);
     let ids = node::random_ids(&found)?;
     let plan =

@@ -26,7 +26,7 @@ use crate::base::{Finding, Reason, disk};
 use crate::init::advice::RefusedStart;
 use crate::init::plan::{InitPlan, InitPlanner};
 use crate::init::run_files::FOLDER_MODE;
-use crate::node::{DiskOrigin, InputArgs, NodeInputs, lock};
+use crate::node::{DiskOrigin, InputArgs, NodeInputs, RetentionNote, lock};
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, DesiredStorage, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
@@ -66,6 +66,7 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     set_ca_requirements(&mut inputs, origin.as_ref(), &wanted);
 
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin.clone())?;
+    storage::check_retention(&inputs, &wanted).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
     recovery.prepare(&mut inputs).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
 
     let planner = InitPlanner {
@@ -80,6 +81,8 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 
     let mut lines = summary::summary(&inputs, &plan, begun.elapsed());
     lines.extend(DiskOrigin::update(origin.as_ref(), &wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
+    let warning = RetentionNote::of(&inputs).and_then(|note| note.update(&inputs.server_properties));
+    lines.extend(warning.as_ref().map(Finding::line));
     Ok(lines)
 }
 

@@ -36,6 +36,14 @@ pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
     Err(CommandError::new(Exit::Retryable, Reason::LogDirLocked, message))
 }
 
+/// Refuses a retention that falls to Kafka's default. A disk on which Kafka has never run has no records to lose.
+pub(crate) fn check_retention(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
+    match node::RetentionNote::check(inputs) {
+        Err(refusal) if has_records(&node::observe_storage(wanted)) => Err(refusal),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 /// Returns the refusals that no response of another node could lift. A query of those nodes needs a certificate.
 pub(crate) fn check_without_peers(
     inputs: &NodeInputs,
@@ -50,7 +58,13 @@ pub(crate) fn check_without_peers(
     let lenient = DesiredStorage { formation: ClusterFormation::FormedAndLossAccepted, ..wanted.clone() };
     match node::check_first_start(inputs, &plan_with_responses(&lenient, found, &[], &ids)?) {
         // This only applies to a new cluster, and a leader may show that the cluster has run.
-        Err(error) if error.reasons().all(|reason| reason == Reason::UnsignedTokensAccepted) => Ok(()),
+        Err(error)
+            if error
+                .reasons()
+                .all(|reason| matches!(reason, Reason::UnsignedTokensAccepted | Reason::PropertiesUnused)) =>
+        {
+            Ok(())
+        }
         checked => checked,
     }
 }

@@ -17,6 +17,8 @@ use crate::manifest::{InjectionRefusal, KafkaContainer};
 pub(crate) struct AgentMounts {
     /// Kafka's disks. `init` writes to them, the sidecar only reads.
     disks: Vec<Value>,
+    /// Except for this disk of a broker, on which it notes a changed retention.
+    noted_disk: Option<Value>,
     files: Vec<Value>,
 }
 
@@ -52,7 +54,11 @@ impl AgentMounts {
         add_mounts(&mut mounts, kafka, &settings_files(cluster))?;
         let mut disks: Vec<Value> = mounts.into_iter().map(plain).collect();
         let files = disks.split_off(disk_count);
-        Ok(Self { disks, files })
+
+        let noted_folder = cluster.templates.metadata_folder().filter(|_| pool.roles.is_broker());
+        let noted_path = noted_folder.map(|folder| NeededPath::Optional(folder.to_string()));
+        let noted_disk = innermost_mounts(kafka, noted_path.as_slice()).pop().flatten().map(plain);
+        Ok(Self { disks, noted_disk, files })
     }
 
     /// Checks for disks that are deleted with the pod: refused for a voter in a formed cluster, a warning for others.
@@ -81,7 +87,8 @@ impl AgentMounts {
     }
 
     pub(crate) fn for_sidecar(&self) -> impl Iterator<Item = Value> {
-        self.disks.iter().chain(&self.files).map(read_only)
+        let mounts = self.disks.iter().chain(&self.files);
+        mounts.map(|mount| if self.noted_disk.as_ref() == Some(mount) { mount.clone() } else { read_only(mount) })
     }
 }
 

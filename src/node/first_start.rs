@@ -1,13 +1,13 @@
 //! What is a warning for a node that has run, and a refusal when its disks are formatted.
 
 use crate::base::Reason;
-use crate::cluster::QuorumVoters;
+use crate::cluster::{QuorumVoters, misspelt_for_records};
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 use crate::storage::{LogDirOutcome, PlannedLogDir, StoragePlan};
 
 /// Refuses to format for a release whose layout is unknown or that cannot run the quorum, and to create a cluster in which
-/// anybody can be any user.
+/// anybody can be any user, or that ignores a key for its records.
 pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), CommandError> {
     let NodeInputs { cluster, node, .. } = inputs;
     let is_new = |dir: &PlannedLogDir| matches!(dir.outcome, LogDirOutcome::ToFormat { .. });
@@ -43,6 +43,15 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         let unsecured = inputs.warnings.iter().filter(|warning| warning.reason == Reason::UnsignedTokensAccepted);
         let hint = "a cluster that has run starts with `formed: true`";
         refusals.extend(unsecured.map(|warning| (format!("{}; {hint}", warning.message), warning.reason)));
+
+        // With the lines of other roles: once the controllers have formed the cluster, its brokers are no longer refused.
+        let mut lines = cluster.properties.all_lines();
+        lines.retain(|line| !inputs.server_properties.lines.contains(line));
+        lines.extend_from_slice(&inputs.server_properties.lines);
+        for message in misspelt_for_records(&lines, cluster.kafka_version) {
+            refusals
+                .push((format!("a new cluster needs a correct key in place of {message}"), Reason::PropertiesUnused));
+        }
     }
     CommandError::from_messages(Exit::Usage, refusals).map_or(Ok(()), Err)
 }

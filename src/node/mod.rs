@@ -11,6 +11,7 @@ mod certificates;
 mod engine;
 mod notes;
 mod disk_origin;
+mod retention_note;
 mod desired_storage;
 mod next_start;
 mod controllers;
@@ -38,6 +39,7 @@ pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals}
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNREGISTERED_FILE, has_note, write_note};
 pub use password_file::{password_warning, read_password};
 pub use present_settings::PresentSettings;
+pub use retention_note::RetentionNote;
 pub use run_folder::lock;
 pub use start_inputs::read_start_inputs;
 pub use store_files::{StoreFiles, stores_folder};

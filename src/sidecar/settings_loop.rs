@@ -25,7 +25,7 @@ use crate::cluster::{
     Authorizer, ClientRights, Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, ServerProperties, WantedProperties,
     property_differences,
 };
-use crate::node::{InputArgs, NodeInputs, PresentSettings};
+use crate::node::{InputArgs, NodeInputs, PresentSettings, RetentionNote};
 use crate::operations::recovery;
 use crate::quorum::QuorumEvaluation;
 use crate::sidecar::{config_loop, settings_watch};
@@ -151,6 +151,9 @@ impl PublishedSettings {
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
         if let Some(present) = &accepted {
             wanted.update(present, properties);
+            if context.state.properties.borrow().as_deref() != Some(&*wanted) {
+                note_retention(started_with, wanted.clone());
+            }
         }
         send_if_changed(&context.state.properties, accepted.is_some().then(|| Arc::new(wanted.clone())));
 
@@ -159,6 +162,16 @@ impl PublishedSettings {
             self.comparison = Some(comparison);
         }
     }
+}
+
+/// The loop does not wait for the disk.
+fn note_retention(inputs: &NodeInputs, wanted: WantedProperties) {
+    let Some(note) = RetentionNote::of(inputs) else { return };
+    spawn_blocking(move || {
+        if let Some(warning) = note.update_live(&wanted) {
+            tracing::warn!(reason = warning.reason.name(), "{}", warning.message);
+        }
+    });
 }
 
 fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {

@@ -225,7 +225,9 @@ impl ProposedChange<'_> {
         } else if first.reason == Reason::PropertiesInvalid {
             "If a properties file or an environment variable of the pods overrides this value,"
         } else if first.reason == Reason::RetentionDropped {
-            "To do it anyway,"
+            "If a properties file or an environment variable of the pods has the value that you want,"
+        } else if first.reason == Reason::PropertiesUnused {
+            "If a plug-in reads this key,"
         } else {
             "To do it anyway, or if the cluster has never run,"
         };

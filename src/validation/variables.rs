@@ -1,4 +1,4 @@
-//! Variables of Kafka's container that `init` certainly refuses, or whose removal deletes records.
+//! Variables of Kafka's container that `init` certainly refuses, that are misspelt, or whose removal deletes records.
 
 use std::collections::BTreeMap;
 
@@ -46,21 +46,23 @@ pub(crate) fn check_update(old: &Value, new: &Value, cluster: &Cluster) -> Resul
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }
 
-/// Refuses a pod template whose brokers keep less because they lose a variable. Returns the warnings.
+/// Refuses a pod template that gains a misspelt variable for records, or whose brokers keep less because they lose a
+/// variable. Returns the warnings.
 pub(crate) fn check_retention(
     old: &Value,
     new: &Value,
     cluster: &Cluster,
     pool: &Pool,
 ) -> Result<Vec<String>, InjectionRefusal> {
-    if !pool.roles.is_broker() {
-        return Ok(Vec::new());
-    }
     let [before, now] =
         [old, new].map(|template| cluster::pool_properties(cluster, pool, &variable_lines(template, cluster)));
+    let mut findings = cluster::added_misspellings(&before.lines, &now.lines, cluster.kafka_version);
+    if pool.roles.is_broker() {
+        findings.extend(cluster::shorter_retentions(&before, &now));
+    }
 
     let mut warnings = Vec::new();
-    for finding in cluster::shorter_retentions(&before, &now) {
+    for finding in findings {
         if finding.is_refusal() && !is_newly_accepted(finding.reason, [old, new]) {
             return Err(finding.into());
         }

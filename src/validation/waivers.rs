@@ -38,12 +38,12 @@ impl Waiver {
     pub(super) fn reasons(self) -> &'static [Reason] {
         use Reason::{
             ChangeNeedsStages, LogDirsChanged, NodeIdsChanged, NodeNotDrained, OtherClientsAffected, PropertiesInvalid,
-            QuorumTypeChanged, RetentionDropped, VotersChanged,
+            PropertiesUnused, QuorumTypeChanged, RetentionDropped, VotersChanged,
         };
         match self {
             // The settings do not show all that can make these safe. A property file of the pods may replace an invalid line.
             Self::Annotation       => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, PropertiesInvalid, QuorumTypeChanged],
-            Self::NewAnnotation    => &[RetentionDropped],
+            Self::NewAnnotation    => &[PropertiesUnused, RetentionDropped],
             Self::FormerAnnotation => &[ChangeNeedsStages],
             // Not the retention, which the agents change without a restart.
             Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, VotersChanged],

@@ -130,6 +130,8 @@ mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
 mod pool_retention;
+#[cfg(test)]
+mod retention_at_start;
 mod property_changes;
 #[cfg(test)]
 mod sidecar;

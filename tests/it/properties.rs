@@ -5,13 +5,13 @@ use std::fs;
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 /// Four keys that Kafka 4.4 ignores, two values that it rejects, and two keys that plugins may read.
-const LINES: &str = "log.retention.hour=5\nnum.recovery.thread.per.data.dir=2\nlog.message.format.version=2.8\n\
+const LINES: &str = "log.roll.hour=5\nnum.recovery.thread.per.data.dir=2\nlog.message.format.version=2.8\n\
     zookeeper.connect=zk:2181\nnum.partitions=three\nmin.insync.replicas=0\n\
     listener.name.client.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
     username=\"a\" password=\"b\";\nmy.plugin.setting=kept\n";
 
 const IGNORED: [&str; 4] = [
-    "did you mean log.retention.hours?",
+    "did you mean log.roll.hours?",
     "did you mean num.recovery.threads.per.data.dir?",
     "log.message.format.version (file ",
     "it was removed in 4.0: KRaft controllers replace ZooKeeper",
@@ -27,7 +27,7 @@ fn values_that_kafka_rejects_are_refused() {
     let refused = cluster.init(&[POD_VARIABLE, ("KAFKA_NUM_IO_THREADS", "0")]);
     assert_exit(&refused, 64, &["the value is \"three\"", &variable_error, "min.insync.replicas (file ", wanted]);
     assert_exit(&refused, 64, &IGNORED);
-    assert_exit(&refused, 64, &["\nwarning: log.retention.hour (", "\nnote: my.plugin.setting ("]);
+    assert_exit(&refused, 64, &["\nwarning: log.roll.hour (", "\nnote: my.plugin.setting ("]);
     assert!(cluster.files("pods").is_empty());
 }
 

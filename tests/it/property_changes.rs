@@ -45,16 +45,26 @@ async fn only_an_added_invalid_value_is_refused() {
 
 #[tokio::test]
 async fn retention_is_not_dropped_without_a_new_one() {
-    for new in [
-        String::new(),
-        all("log.retention.huors: 720"),
-        all("log.retention.days: 60"),
-        all("retention.ms: -1"),
-        format!("properties: {{broker: {{{MONTH}}}}}"),
+    let both = "PropertiesUnused,RetentionDropped";
+    for (new, reasons) in [
+        (String::new(), "RetentionDropped"),
+        (all("log.retention.huors: 720"), both),
+        (all("log.retention.days: 60"), both),
+        (all("retention.ms: -1"), both),
+        (format!("properties: {{broker: {{{MONTH}}}}}"), "RetentionDropped"),
     ] {
         assert_refused(&all(MONTH), &new, &format!("write `{MONTH}`")).await;
-        assert_acceptable(&all(MONTH), &new, "RetentionDropped").await;
+        assert_acceptable(&all(MONTH), &new, reasons).await;
     }
+
+    let offsets = "offsets.retention.minutes: 10081";
+    assert_refused(
+        &all(offsets),
+        "",
+        &format!("`offsets.retention.minutes: 10080` deletes records. To keep the records, write `{offsets}`"),
+    )
+    .await;
+    assert_acceptable(&all(offsets), "", "RetentionDropped").await;
 
     let day = "log.retention.hours: 24";
     assert_refused(&all("log.cleanup.policy: compact"), "", "write `log.cleanup.policy: compact`").await;
@@ -73,6 +83,9 @@ async fn named_retention_gets_a_warning_if_it_keeps_less() {
         (MONTH, "log.retention.minutes: 43200", false),
         (MONTH, "log.retention.hours: -1", false),
         ("log.retention.hours: 1", "", false),
+        ("", "offsets.retention.minutes: 10079", true),
+        ("", "offsets.retention.minutes: 10081", false),
+        ("offsets.retention.minutes: 10080", "", false),
     ] {
         let found = warnings(old, new).await;
         assert!(
@@ -87,12 +100,32 @@ async fn line_without_effect_is_named() {
     let day = "log.retention.ms: 86400000";
     for (old, new, want) in [
         (day, format!("{day}, {MONTH}").as_str(), "log.retention.hours is hidden by log.retention.ms"),
-        ("", "log.retention.days: 60", "log.retention.days (settings properties.all): Kafka 4.4"),
+        ("", "log.roll.days: 60", "log.roll.days (settings properties.all): Kafka 4.4"),
         ("message.max.bytes: 5000000", "", "keep their value until they restart"),
     ] {
         let found = warnings(old, new).await;
         assert!(found.contains(want), "{found}");
     }
+}
+
+#[tokio::test]
+async fn only_an_added_misspelt_key_for_records_is_refused() {
+    for line in ["log.retention.days: 90", "retention.ms: -1", "min.insync.replica: 1", "replication.factor: 3"] {
+        assert_acceptable("", &all(line), "PropertiesUnused").await;
+        assert!(warnings(line, &format!("{line}, num.partitions: 2")).await.contains("in a new cluster"));
+        assert_eq!(warnings(line, "").await, "");
+    }
+    assert_eq!(warnings("", "acme.audit.retention.days: 90").await, "");
+
+    let objects = FakeApiObjects::default();
+    objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(""));
+    let old = example("StatefulSet");
+    let mut new: Value = serde_json::from_str(&set_with_variable().to_string().replace("HOURS", "DAYS")).unwrap();
+    let refusal = update_beside(&objects, "statefulsets", &old, &new).await.unwrap_err();
+    assert!(refusal.contains("log.retention.days (env KAFKA_LOG_RETENTION_DAYS)"), "{refusal}");
+    update_beside(&objects, "statefulsets", &new, &new).await.unwrap();
+    new["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("PropertiesUnused");
+    update_beside(&objects, "statefulsets", &old, &new).await.unwrap();
 }
 
 #[tokio::test]

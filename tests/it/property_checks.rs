@@ -143,8 +143,8 @@ fn misplaced_key_neither_stops_nor_changes_a_node() {
 
 #[test]
 fn boolean_may_have_the_case_that_yaml_permits() {
-    check("strictProperties: False\n", "log.retention.hour=1", &[("warning", "did you mean")]);
-    check("strictProperties: TRUE\n", "log.retention.hour=1", &[("error", "did you mean")]);
+    check("strictProperties: False\n", "num.io.thread=1", &[("warning", "did you mean")]);
+    check("strictProperties: TRUE\n", "num.io.thread=1", &[("error", "did you mean")]);
 }
 
 #[test]

@@ -157,10 +157,7 @@ fn additions_of_the_user_are_kept_in_their_order() {
                 "      - args:\n        - sidecar\n",
                 "      - {name: between, image: x}\n      - args:\n        - sidecar\n",
             ),
-            (
-                "          readOnly: true\n  volumeClaim",
-                "          readOnly: true\n        - {name: data, mountPath: /x}\n  volumeClaim",
-            ),
+            ("\n  volumeClaim", "\n        - {name: data, mountPath: /x}\n  volumeClaim"),
         ] {
             text = replaced(&text, from, to);
         }

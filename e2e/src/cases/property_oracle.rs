@@ -20,11 +20,12 @@ const DOCUMENT: &str = "docs/reference/checks.md";
 
 /// The differences that are intended: the beginning of the row in [`DOCUMENT`], a text in the output of `init` or of
 /// Kafka, and the verdicts of both.
-const DOCUMENTED: [(&str, &str, &str, &str); 6] = [
+const DOCUMENTED: [(&str, &str, &str, &str); 7] = [
     ("a key that kraftlet sets itself", "cannot be set here", "fails", "starts"),
     ("a password as a parameter of a config provider", "would be a secret in plain text", "fails", "starts"),
     ("`authorizer.class.name` that contradicts", "`authorizer: none` in the settings", "fails", "starts"),
     ("an OAUTHBEARER listener without a validator", "[UnsignedTokensAccepted]", "fails", "unsigned"),
+    ("a misspelt key for records", "a new cluster needs a correct key", "fails", "starts"),
     ("a mechanism without a JAAS line", "[JaasLineMissing]", "starts", "fails"),
     ("a class that Kafka does not find", "could not be found", "starts", "fails"),
 ];

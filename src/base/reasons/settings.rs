@@ -116,14 +116,16 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The settings have properties for a role that no pool has, or [not for all nodes that read
     /// them](kafka-configuration.md#which-nodes-read-a-property). `properties.broker` does not apply to combined nodes.
-    /// Or a variable, a file or another unit hides a line.
+    /// Or a variable, a file or another unit hides a line. Or [a key is misspelt](kafka-configuration.md#misspelt-keys).
     ///
-    /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one.
+    /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one. Correct the key.
     PropertiesUnused,
 
-    /// A change would delete records: it removes the line of a retention, or shortens it before a pool's own variable counts.
+    /// A change or a start would delete records: the line of a retention is gone, or gets shorter before a pool's own variable
+    /// counts.
     ///
-    /// Write the line that the message shows, or roll out the variable first. See [What the webhook checks](kafka-configuration.md#what-the-webhook-checks).
+    /// Write the line that the message shows, or roll out the variable first. See [what the webhook](kafka-configuration.md#what-the-webhook-checks)
+    /// and [`init` check](kafka-configuration.md#what-init-checks).
     RetentionDropped,
 
     /// The percentage at which certificates are renewed is out of range.

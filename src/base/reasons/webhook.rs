@@ -110,10 +110,12 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Correct or remove the label that the message names.
     LabelMismatch,
 
-    /// After this change of the settings, the nodes would not find their metadata log or some of their replicas.
+    /// After this change of the settings, the nodes would not find their metadata log or some of their replicas. Or
+    /// `init` has found the partitions of another cluster beside an empty log directory.
     ///
     /// Keep the directory. If it is empty, or only the path of its mount changes, [accept the
-    /// change](settings.md#how-settings-change).
+    /// change](settings.md#how-settings-change). For another cluster, [roll
+    /// back](../how-to/own-statefulset.md#if-the-cluster-had-data).
     LogDirsChanged,
 
     /// A manifest is not valid YAML, cannot be changed, or exceeds a [limit](checks.md#limits).

@@ -8,7 +8,7 @@ use crate::cluster::change::update::{SettingsUpdate, VariableLines, needs_care};
 use crate::cluster::live_properties::{LiveValue, live_keys};
 use crate::cluster::pool::Pool;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{CLEANUP_POLICY, RETENTION_DEFAULTS};
+use crate::cluster::retention::{CLEANUP_POLICY, OFFSETS_RETENTION, RETENTION_DEFAULTS};
 use crate::cluster::server_properties::ServerProperties;
 
 pub(super) fn check(update: SettingsUpdate<'_>, pool: &Pool) -> Vec<Finding> {
@@ -32,7 +32,7 @@ fn check_pods(
     let shortened = shortened_keys(update, &before, &at_once);
 
     let mut findings = Vec::new();
-    for (key, default) in RETENTION_DEFAULTS {
+    for (key, default) in RETENTION_DEFAULTS.into_iter().filter(|(key, _)| *key != OFFSETS_RETENTION) {
         // The policy decides which of the limits Kafka deletes by.
         if !shortened.iter().any(|other| *other == key || [*other, key].contains(&CLEANUP_POLICY)) {
             continue;

@@ -8,11 +8,12 @@ use crate::base::{Finding, Reason};
 use crate::cluster::change::pool_lines::{is_shortened, pool_properties};
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
 use crate::cluster::change::{notices, pool_retention};
+use crate::cluster::kafka_rules::added_misspellings;
 use crate::cluster::live_properties::live_keys;
 use crate::cluster::model::Cluster;
 use crate::cluster::node_properties::pool_refusals;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{RETENTION_DEFAULTS, is_retention};
+use crate::cluster::retention::{OFFSETS_RETENTION, RETENTION_DEFAULTS, is_retention};
 use crate::cluster::server_properties::ServerProperties;
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
@@ -34,6 +35,8 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
         let hidden = now.hidden_lines().into_iter().filter(|message| !known.contains(message));
         findings.extend(hidden.map(|message| without_effect(&format!("{message} in pool {}", pool.stateful_set))));
     }
+    let [old_lines, new_lines] = [update.before, update.now].map(|cluster| cluster.properties.all_lines());
+    findings.extend(added_misspellings(&old_lines, &new_lines, update.now.kafka_version));
     findings.extend(notices::properties(update));
 
     let mut known = BTreeSet::new();
@@ -54,13 +57,20 @@ pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperti
             None => format!("`{key}: {default}`"),
         });
         if now.uses_new_line(key, before) {
-            let message =
-                format!("properties: {new} deletes records that {old} keeps, in all topics without their own value");
-            findings.push(needs_care(&message));
+            let topics = if key == OFFSETS_RETENTION {
+                "the topic of committed offsets"
+            } else {
+                "all topics without their own value"
+            };
+            findings.push(needs_care(&format!("properties: {new} deletes records that {old} keeps, in {topics}")));
         } else {
+            let effect = match now.line_in_use(key) {
+                Some(_) => format!("delete records by {new} from their next restart on"),
+                None => format!("init would refuse their next pods, because the default {new} deletes records"),
+            };
             let message = format!(
-                "properties: the brokers would lose {old}, and delete records by {new} from their next restart on. To \
-                 keep the records, write {old} in the settings. To delete them, first give that line or variable the new value"
+                "properties: the brokers would lose {old}, and {effect}. To keep the records, write {old} in the \
+                 settings. To delete them, first give that line or variable the new value"
             );
             findings.push(Finding::refusal(Reason::RetentionDropped, message));
         }

@@ -55,7 +55,8 @@ pub(crate) fn config_map_warnings(
     }
     let lines: Vec<PropertyLine> = by_key.into_values().collect();
     problems.extend(cluster::rejected_properties(&lines, cluster.kafka_version, false));
-    problems.iter().take(MAX_WARNINGS).map(|problem| format!("{INIT_WILL_REFUSE}{problem}")).collect()
+    let warnings = problems.iter().map(|problem| format!("{INIT_WILL_REFUSE}{problem}"));
+    warnings.chain(cluster::new_cluster_warnings(&lines, cluster)).take(MAX_WARNINGS).collect()
 }
 
 fn of_files(

@@ -66,8 +66,8 @@ pub(crate) async fn run_round(
 fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> String {
     match held {
         HeldValue::UntilRestart { present, next } if keeps_less(key, next, present) => format!(
-            "{key} stays {present}, and becomes {next} when this pod restarts, which DELETES records. Name the value \
-             that you want in a new or changed line of the settings"
+            "{key} stays {present}, because {next} DELETES records. The next pod uses that value if a line has it, and \
+             otherwise does not start. Name the value that you want in a new or changed line of the settings"
         ),
         HeldValue::UntilRestart { present, next } => format!(
             "{key} stays {present}, and becomes {next} when this pod restarts. Name the value that you want in a new or \

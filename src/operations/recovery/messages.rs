@@ -14,7 +14,7 @@ use crate::operations::outage::{DialedAddress, OutageQuery, PartitionOutage};
 use crate::operations::replacement::{CopyQuery, CopyReport};
 use crate::state::LogPosition;
 
-/// A waiting `init` accepts all requests. A sidecar cannot write to the disks, and accepts those that do not.
+/// A waiting `init` accepts all requests. A sidecar changes no file of Kafka, and accepts those that do not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RecoveryRequest {

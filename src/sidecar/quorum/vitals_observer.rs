@@ -59,7 +59,7 @@ impl VitalsObserver {
     }
 }
 
-/// The agent cannot write to the disk. So it flushes the segment to which Kafka appends twice a second.
+/// The agent's mount may be read-only. So it flushes the segment to which Kafka appends twice a second.
 fn measure_fsync(log_dir: &Path) -> Option<Duration> {
     let files = fs::read_dir(log_dir.join(METADATA_PARTITION)).ok()?.flatten().map(|entry| entry.path());
     let newest = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max()?;

@@ -1,0 +1,112 @@
+//! The keys that decide the fate of records: retention, cleanup, replication and flushing.
+
+use crate::cluster::dynamic_configs::smallest_unit_key;
+use crate::cluster::retention::is_retention;
+use crate::kafka::{ConfigLineEffect, MIN_INSYNC_REPLICAS};
+
+/// Those beside the retentions, and the replication of Kafka's own topics.
+const OTHER_KEYS: [&str; 8] = [
+    "default.replication.factor",
+    "log.cleaner.enable",
+    "log.cleaner.max.compaction.lag.ms",
+    "log.flush.interval.messages",
+    "log.flush.interval.ms",
+    "log.flush.scheduler.interval.ms",
+    MIN_INSYNC_REPLICAS,
+    "unclean.leader.election.enable",
+];
+
+/// The words that people put before a subject. The key of a plug-in begins with a name of its own.
+const SCOPES: [&str; 11] =
+    ["broker", "cleaner", "default", "delete", "kafka", "local", "log", "logs", "offset", "offsets", "topic"];
+
+const SUBJECTS: [&str; 9] = [
+    "cleanup",
+    "compaction",
+    "flush",
+    "min.compaction",
+    "min.insync",
+    "min.isr",
+    "replication.factor",
+    "retention",
+    "unclean.leader",
+];
+
+/// Whether this key of Kafka decides how long records are kept, on how many brokers, or when they reach the disk. Keys that
+/// only tune that work, such as `log.cleaner.threads`, do not.
+pub fn decides_fate_of_records(key: &str) -> bool {
+    let is_of_own_topic = ["offsets.topic.", "transaction.state.log.", "share.coordinator.state.topic."]
+        .iter()
+        .any(|topic| matches!(key.strip_prefix(topic), Some("replication.factor" | "min.isr")));
+    is_retention(smallest_unit_key(key)) || OTHER_KEYS.contains(&key) || is_of_own_topic
+}
+
+/// Whether Kafka ignores a key with this `effect`, although it is plainly meant to decide the fate of records.
+pub(super) fn is_misspelt_for_records(key: &str, effect: &ConfigLineEffect) -> bool {
+    match effect {
+        ConfigLineEffect::Misspelt(nearest) => decides_fate_of_records(nearest),
+        ConfigLineEffect::Misplaced { instead, .. } => instead.is_some_and(decides_fate_of_records),
+        ConfigLineEffect::UnknownLogKey => words_after_subject(key).is_some(),
+        // A unit may follow. A longer key, such as `topic.retention.max.ms`, may be one of a plug-in.
+        ConfigLineEffect::Unknown => words_after_subject(key).is_some_and(|count| count <= 1),
+        ConfigLineEffect::Used
+        | ConfigLineEffect::InvalidValue(_)
+        | ConfigLineEffect::Removed { .. }
+        | ConfigLineEffect::NeedsRelease(_) => false,
+    }
+}
+
+/// `None` unless the key has one of the [`SUBJECTS`], with at most one wrong letter, after nothing but [`SCOPES`].
+fn words_after_subject(key: &str) -> Option<usize> {
+    let key = key.to_ascii_lowercase();
+    let words = Vec::from_iter(key.split(['.', '_', '-']).skip_while(|word| SCOPES.contains(word)));
+    SUBJECTS.iter().find_map(|subject| {
+        let (first, rest) = words.split_at_checked(subject.split('.').count())?;
+        (strsim::osa_distance(&first.join("."), subject) <= 1).then_some(rest.len())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka;
+
+    #[test]
+    fn keys_that_only_tune_decide_no_fate() {
+        let check = |keys: &str, want| {
+            for key in keys.split_whitespace() {
+                assert!(kafka::is_key_of_any_release(key), "{key}");
+                assert_eq!(decides_fate_of_records(key), want, "{key}");
+            }
+        };
+        check(&OTHER_KEYS.join(" "), true);
+        check("log.retention.hours log.retention.bytes log.cleanup.policy offsets.retention.minutes", true);
+        check("offsets.topic.replication.factor transaction.state.log.min.isr", true);
+        check("log.cleaner.threads log.retention.check.interval.ms num.replica.fetchers num.partitions", false);
+    }
+
+    #[test]
+    fn keys_of_plug_ins_are_not_taken_for_misspelt_ones() {
+        let check = |keys: &str, want| {
+            for key in keys.split_whitespace() {
+                let effect = kafka::config_line_effect("4.4.0".parse().unwrap(), key, "1");
+                assert_eq!(is_misspelt_for_records(key, &effect), want, "{key}");
+            }
+        };
+        check(
+            "log.retention.days log.retention.hour log.retension.days log.retention retention.ms retention.days \
+             LOG_RETENTION_DAYS kafka.log.retention.hours log.local.retention.hours offsets.retention.days \
+             delete.retention.ms cleanup.policy log.cleaner.policy log.compaction.enable min.insync.replica min.isr \
+             replication.factor default.topic.replication.factor offset.topic.replication.factor \
+             unclean.leader.election flush.ms log.cleaner.delete.retention.hours log.flush.interval.seconds",
+            true,
+        );
+        check(
+            "log.retention.hours acme.audit.retention.days log.audit.retention.days topic.retention.max.ms \
+             min.replication.factor replication.policy.class cruise.control.metrics.topic.retention.ms \
+             rlmm.config.remote.log.metadata.topic.replication.factor confluent.tier.retention.ms num.io.thread \
+             log.cleaner.thread segment.ms log.message.format.version acks log",
+            false,
+        );
+    }
+}
