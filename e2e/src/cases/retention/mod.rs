@@ -1,12 +1,15 @@
 //! Ordinary changes after which a record that is dated ten days back must still be there. The binary of 0.5.0 is the
-//! negative control. No webhook runs, so the agent alone must keep the record.
+//! negative control. No webhook runs, so the agent and `init` alone must keep the record.
 
 mod trial;
+
+pub(crate) use trial::{RETENTION_NOTE, line_that_keeps};
 
 use anyhow::Result;
 
 use crate::cases::retention::trial::Step::{
-    AgentRestarts, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, NewPod, Produce, Revert, Snapshot,
+    AgentRestarts, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, LoseNote, NewPod, Produce, Reinstall,
+    Revert, Snapshot,
 };
 use crate::cases::retention::trial::{PodKind, Step, Trial, control_binary};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
@@ -19,7 +22,7 @@ const MONTH: &str = "log.retention.hours: 720";
 const FOR_EVER: &str = "log.retention.ms: -1";
 const USUAL_POD: Step = NewPod(MONTH, PodKind::Usual);
 
-const OVERRIDE: Sequence = ("an override", &[NewPod("", PodKind::WithOverride), Produce, Commit("")]);
+const OVERRIDE: Sequence = ("an override", &[LoseNote, NewPod("", PodKind::WithOverride), Produce, Commit("")]);
 
 const LIVE: &[Sequence] = &[
     OVERRIDE,
@@ -29,7 +32,9 @@ const LIVE: &[Sequence] = &[
         "an uncovered unit",
         &[Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
     ),
+    ("a reinstallation after a live change", &[Commit(FOR_EVER), Produce, Reinstall]),
     ("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
+    ("a lost variable", &[Produce, Reinstall]),
     (
         "a reverted cut in a snapshot",
         &[
@@ -48,10 +53,10 @@ const LIVE: &[Sequence] = &[
         "a removed policy",
         &[Commit("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
     ),
-    ("an overridden line", &[USUAL_POD, ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
+    ("an overridden line", &[LoseNote, USUAL_POD, ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
     (
         "a value by hand in git",
-        &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, NewPod("", PodKind::Usual)],
+        &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, LoseNote, NewPod("", PodKind::Usual)],
     ),
 ];
 

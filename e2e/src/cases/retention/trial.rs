@@ -31,6 +31,10 @@ pub(super) enum Step {
     ByHand(&'static str),
     /// With these lines.
     NewPod(&'static str, PodKind),
+    /// A new pod without lines or variables. If `init` refuses it, a person writes the line that keeps the records.
+    Reinstall,
+    /// As on a disk of an earlier release, `init` then knows no former retention.
+    LoseNote,
     AgentRestarts,
     /// The agent returns only after Kafka has checked the retention.
     KafkaRestartsAlone,
@@ -65,13 +69,20 @@ const POD: &str = "demo-0";
 const FAST: &str = "log.initial.task.delay.ms: 10000, log.retention.check.interval.ms: 500, \
                     metadata.log.max.record.bytes.between.snapshots: 100000";
 
+pub(crate) const RETENTION_NOTE: &str = "kraftlet-retention.json";
+
+/// The line that a refusal of `init` offers to keep the records.
+pub(crate) fn line_that_keeps(refusal: &str) -> Option<&str> {
+    refusal.split_once("` to keep the records")?.0.rsplit('`').next()
+}
+
 /// The first call builds it, which takes minutes.
 pub(super) fn control_binary(context: &CaseContext<'_>) -> Result<PathBuf> {
     Ok(EarlierRelease::build(&context.testbed.cache, "bc5418f", &context.folder.join("build.log"))?.kraftlet)
 }
 
 impl<'a> Trial<'a> {
-    /// The first step must be [`Step::NewPod`].
+    /// No pod runs before the first [`Step::NewPod`].
     pub(super) fn new(context: &'a CaseContext<'a>, release: &str, tested: PathBuf) -> Result<Self> {
         let cluster = small_cluster(context, release, SmallLayout::Combined(1), LOCAL_CA)?;
         fs::create_dir(cluster.folder.join("properties"))?;
@@ -109,7 +120,25 @@ impl<'a> Trial<'a> {
             }
             Step::File(text) => Ok(fs::write(self.cluster.folder.join("properties/all.properties"), text)?),
             Step::ByHand(value) => self.alter(ConfigResource::Cluster, "log.retention.ms", value),
-            Step::NewPod(lines, kind) => self.replace_pod(lines, kind),
+            Step::NewPod(lines, kind) => {
+                if !self.settings_at_start.is_empty() {
+                    self.cluster.stop_pod(POD)?;
+                }
+                self.start_pod(lines, kind)
+            }
+            Step::Reinstall => {
+                self.cluster.stop_pod(POD)?;
+                self.write_settings("")?;
+                let output = self.cluster.try_init(POD, &self.cluster.settings_file(), &[])?;
+                self.start_pod(line_that_keeps(&output.stderr).unwrap_or_default(), PodKind::Usual)
+            }
+            Step::LoseNote => {
+                let note = self.cluster.node(POD)?.data_folder().join(RETENTION_NOTE);
+                if note.exists() {
+                    fs::remove_file(note)?;
+                }
+                Ok(())
+            }
             Step::AgentRestarts => {
                 self.cluster.node_mut(POD)?.sidecar.kill()?;
                 self.cluster.start_sidecar(POD)
@@ -125,10 +154,7 @@ impl<'a> Trial<'a> {
         }
     }
 
-    fn replace_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
-        if !self.settings_at_start.is_empty() {
-            self.cluster.stop_pod(POD)?;
-        }
+    fn start_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
         self.write_settings(lines)?;
         let settings = self.cluster.settings_file();
         self.settings_at_start = fs::read_to_string(&settings)?;

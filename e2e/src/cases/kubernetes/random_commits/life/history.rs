@@ -16,6 +16,7 @@ use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPar
 use crate::cases::kubernetes::random_commits::life::{advice, rules};
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, nodes, text};
 use crate::cases::kubernetes::random_commits::release::ChartRelease;
+use crate::cases::retention::line_that_keeps;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::velero;
 use crate::wait;
@@ -50,8 +51,8 @@ enum StartAttempt {
     },
 }
 
-/// The id, the place of the CA, the CA itself, its age, and a new start.
-const MAX_COMMANDS: usize = 5;
+/// The id, the retention, the place of the CA, the CA itself, its age, and a new start.
+const MAX_COMMANDS: usize = 6;
 
 impl<'a, 'b> LifeHistory<'a, 'b> {
     /// Installs a new cluster.
@@ -94,6 +95,7 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             }
             LifeStep::Uninstall => self.uninstall()?,
             LifeStep::Install => self.install()?,
+            LifeStep::ReinstallWithoutValues => return self.reinstall_without_values(),
             LifeStep::RotateCa => return self.rotate_ca(),
             LifeStep::RestoreEarlierCas => {
                 self.delete(&list_cas(self.kafka)?)?;
@@ -114,6 +116,25 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             }
         }
         self.start_as_advised()
+    }
+
+    fn reinstall_without_values(&mut self) -> Result<LifeOutcome> {
+        let for_ever = "log.retention.hours: -1";
+        self.write_property(for_ever)?;
+        self.take(&LifeStep::Install)?;
+        self.uninstall()?;
+
+        self.release.git.values["settings"]["properties"] = json!({});
+        let outcome = self.take(&LifeStep::Install)?;
+        // Also if no pod has tried to start, because the webhook would refuse these values beside restored settings.
+        self.write_property(for_ever)?;
+        Ok(outcome)
+    }
+
+    fn write_property(&mut self, line: &str) -> Result<()> {
+        let (key, value) = line.split_once(": ").context("the line has no value")?;
+        self.release.git.values["settings"]["properties"]["all"][key] = json!(value);
+        Ok(())
     }
 
     /// Ends each stage by its annotation, because `rotate-ca` needs nodes that run.
@@ -234,6 +255,11 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
 
     /// Runs the first command whose condition holds. Returns `false` if that is `replace`.
     fn follow_advice(&mut self, refusal: &str, cluster_ids: &BTreeSet<String>) -> Result<bool> {
+        if let Some(line) = line_that_keeps(refusal) {
+            self.advised_commands.push(line.to_owned());
+            self.write_property(line)?;
+            return self.install().map(|()| true);
+        }
         let backup = self.copies.iter().find(|copy| cluster_ids.len() == 1 && cluster_ids.contains(&copy.cluster.id));
         let backup = backup.map(|copy| copy.cas.clone()).unwrap_or_default();
         let mut commands = advice::commands(refusal);
@@ -323,6 +349,7 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         rules::check_disk(&before, &pod.disk.read()?, result.is_ok())?;
         match result {
             Ok(trust_anchors) => {
+                rules::check_retention(&pod.disk.0.join("has-kept-for-ever"), &pod.server_properties()?)?;
                 let node = StartedCluster { id: pod.disk.cluster_id()?, trust_anchors };
                 let witness = pod.disk.0.join("last-trust-anchors");
                 self.checker.check_not_retired(&node, &fs::read_to_string(&witness).unwrap_or_default())?;

@@ -1,11 +1,15 @@
 //! Steps that must need certain commands, and faults that the checker must notice.
 
 use anyhow::Result;
+use serde_json::json;
 
 use crate::cases::kubernetes::random_commits::life::history::{LifeHistory, LifeOutcome};
-use crate::cases::kubernetes::random_commits::life::rules::{CA_RULE, KEY_RULE, ORIGIN_FILE, RETIRED_RULE};
+use crate::cases::kubernetes::random_commits::life::rules::{
+    CA_RULE, KEY_RULE, ORIGIN_FILE, RETENTION_RULE, RETIRED_RULE,
+};
 use crate::cases::kubernetes::random_commits::life::step::RestoredPart::{Cas, Disks, Git, State, Velero};
 use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPart, Subset};
+use crate::cases::retention::RETENTION_NOTE;
 
 pub(super) fn regressions(history: &mut LifeHistory<'_, '_>) -> Result<()> {
     let lives: [(&str, LifeStep, &[&str]); 8] = [
@@ -67,6 +71,24 @@ pub(super) fn old_backups(history: &mut LifeHistory<'_, '_>) -> Result<()> {
     lose_all_but_disks(history)?;
     remove_notes(history);
     expect_violation(history, &step, RETIRED_RULE)
+}
+
+/// The disks refuse the values without their retention. Without their notes, the checker must notice the shorter one.
+pub(super) fn forgotten_values(history: &mut LifeHistory<'_, '_>) -> Result<()> {
+    let outcome = history.take(&LifeStep::ReinstallWithoutValues)?;
+    let lines = &history.advised_commands;
+    history.release.kafka.context.verify_observed(
+        "a reinstallation without values starts only with the former retention",
+        outcome == LifeOutcome::Started && *lines == ["log.retention.hours: -1"],
+        format_args!("{outcome:?} {lines:?}"),
+    )?;
+
+    let copy = &mut history.copies[0];
+    copy.values["settings"]["properties"] = json!({});
+    for files in copy.disks.values_mut() {
+        files.retain(|path, _| !path.ends_with(RETENTION_NOTE));
+    }
+    expect_violation(history, &restore(false, &[State, Disks, Git]), RETENTION_RULE)
 }
 
 fn remove_notes(history: &mut LifeHistory<'_, '_>) {

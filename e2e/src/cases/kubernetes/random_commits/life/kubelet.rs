@@ -38,6 +38,13 @@ const SOURCE_IP: &str = "10.244.0.1";
 const RUN_INIT: &str = "mount -n --bind \"$0\" var/lib/kafka/data; mount -n --rbind var/lib /var/lib; \
                         mount -n --bind run /run; mount -n --bind etc /etc; exec \"$1\" init";
 
+impl PreparedPod {
+    /// As `init` has written them.
+    pub(super) fn server_properties(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.root.path().join("run/kraftlet/server.properties"))?)
+    }
+}
+
 impl<'a, 'b> KubeletStandIn<'a, 'b> {
     pub(super) fn new(kafka: &'a KafkaPods<'b>) -> Result<Self> {
         let signer_ip = kafka.cluster.field(SYSTEM_NAMESPACE, "service", "kraftlet-signer", "{.spec.clusterIP}")?;

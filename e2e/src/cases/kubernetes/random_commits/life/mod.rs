@@ -4,9 +4,10 @@
 //! 1. Only a person removes the key of a CA, or gives another CA to a cluster that has run.
 //! 2. `init` changes none of Kafka's files, and adds none if it refuses.
 //! 3. A complete restore gives the former id and CA, in any order.
-//! 4. Each refusal has a command, and that command leads out of it.
+//! 4. Each refusal has a command or a property, which leads out of it.
 //! 5. A disk returns to a retired CA only after a confirmation.
 //! 6. A commit keeps the disks. So does an advised command, and also the trust anchors, unless it is meant to change them.
+//! 7. A broker that has kept its records for ever does not start with a shorter retention.
 
 mod step;
 mod disks;
@@ -35,6 +36,13 @@ const STARTS: [&[&str]; 4] = [&[], &["laptop"], &[], &["dedicated"]];
 const STEPS_PER_RELEASE: usize = 15;
 
 pub(super) fn run_known(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()> {
+    known_lives::forgotten_values(&mut LifeHistory::begin(ChartRelease::new(
+        kafka,
+        agents,
+        DeliveryTool::Helm,
+        &[],
+    )?)?)?;
+
     let mut history = LifeHistory::begin(ChartRelease::new(kafka, agents, DeliveryTool::Helm, &[])?)?;
     known_lives::regressions(&mut history)?;
     known_lives::negative_controls(&mut history)?;

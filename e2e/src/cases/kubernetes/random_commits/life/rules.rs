@@ -1,6 +1,8 @@
 //! What the checker remembers of a life, and its rules on CAs and disks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
@@ -15,6 +17,7 @@ pub(super) const CA_RULE: &str = "a cluster has got another CA without an order"
 pub(super) const RETIRED_RULE: &str = "a disk has returned to a retired CA without a confirmation";
 pub(super) const RESTORE_RULE: &str = "a complete restore does not give the former cluster";
 pub(super) const COST_RULE: &str = "a step has cost a disk or the trust anchors";
+pub(super) const RETENTION_RULE: &str = "a broker has started with a shorter retention";
 pub(super) const ADVICE_RULE: &str = "the advice does not lead out of a refusal";
 
 pub(super) const ORIGIN_FILE: &str = "kraftlet-origin.json";
@@ -67,6 +70,18 @@ pub(super) fn check_disk(before: &DiskFiles, after: &DiskFiles, has_succeeded: b
         DISK_RULE
     );
     ensure!(has_succeeded || before == after, "{DISK_RULE}, although it has refused");
+    Ok(())
+}
+
+/// `witness` is a file on the node's disk, and `properties` are those with which its Kafka would start.
+pub(super) fn check_retention(witness: &Path, properties: &str) -> Result<()> {
+    if properties.contains("\nprocess.roles=controller\n") {
+        return Ok(());
+    }
+    if properties.contains("\nlog.retention.hours=-1\n") {
+        return Ok(fs::write(witness, "")?);
+    }
+    ensure!(!witness.exists(), RETENTION_RULE);
     Ok(())
 }
 
