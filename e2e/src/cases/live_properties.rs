@@ -153,7 +153,9 @@ fn removal_waits_for_the_new_pod(live: &mut LiveCluster<'_>) -> Result<()> {
     live.expect(broker, RETENTION, "2592000000")?;
 
     live.cluster.stop_pod("broker-0")?;
-    live.commit("broker: {message.max.bytes: 3000000}")?;
+    let refusal = live.cluster.try_init("broker-0", &live.cluster.settings_file(), &[])?.output();
+    live.context.verify_observed("the new pod needs a named value", refusal.contains("hours: 168`"), &refusal)?;
+    live.commit("broker: {message.max.bytes: 3000000, log.retention.hours: 168}")?;
     live.cluster.start_pod("broker-0")?;
     live.expect_status("in force")?;
 
