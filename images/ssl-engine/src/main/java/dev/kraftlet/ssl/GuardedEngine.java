@@ -25,7 +25,7 @@ final class GuardedEngine extends DelegatingEngine {
 
     private enum Phase {
         HANDSHAKE,
-        /** The connection counts in the table of clients. */
+        /** The connection counts in the table of clients, if {@code isListed}. */
         OPEN,
         DONE
     }
@@ -42,6 +42,7 @@ final class GuardedEngine extends DelegatingEngine {
     private volatile boolean isEnded;
     private volatile X509Certificate offered;
     private boolean hasReceived;
+    private boolean isListed;
     private ClientTable.Client client;
 
     GuardedEngine(SSLEngine inner, LoadedStores stores, ReloadableStores source, String listener) {
@@ -139,11 +140,11 @@ final class GuardedEngine extends DelegatingEngine {
     /** Ends the connection for ever, also if its certificate later leaves the list. Any thread may call this. */
     synchronized void end() {
         isEnded = true;
-        boolean wasOpen = phase == Phase.OPEN;
+        boolean wasListed = phase == Phase.OPEN && isListed;
         phase = Phase.DONE;
         // A handshake can fail after the connection was admitted.
         access.remove(this);
-        if (wasOpen) {
+        if (wasListed) {
             access.clients.disconnect(client);
         }
     }
@@ -189,11 +190,19 @@ final class GuardedEngine extends DelegatingEngine {
             }
             return;
         }
-        client = access.clients.connect(listener, getPeerHost(), session.getProtocol(), leaf, () -> stores.anchorsOf(ids));
+        isListed = !isAnonymousAgent();
+        if (isListed) {
+            client = access.clients.connect(listener, getPeerHost(), session.getProtocol(), leaf, () -> stores.anchorsOf(ids));
+        }
         if (client != null && mark.isMissing()) {
             access.clients.noteMissingEngine(client);
         }
         phase = Phase.OPEN;
+    }
+
+    /** A client with a certificate is always listed, whatever its mark. */
+    private boolean isAnonymousAgent() {
+        return offered == null && mark.isOfAgent();
     }
 
     /** Records the first failure of the handshake, and ends the connection. An alert that is waiting is still sent. */
@@ -202,7 +211,7 @@ final class GuardedEngine extends DelegatingEngine {
             isEnded = true;
             phase = Phase.DONE;
             // The agent checks each listener with the listener's own leaf, which need not be valid for a client.
-            if (!stores.isLeaf(offered)) {
+            if (!stores.isLeaf(offered) && !isAnonymousAgent()) {
                 access.clients.fail(listener, getPeerHost(), cause, offered, detail);
             }
         }

@@ -27,6 +27,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLHandshakeException;
+import javax.net.ssl.SSLParameters;
 import org.apache.kafka.common.config.types.Password;
 import org.apache.kafka.common.security.ssl.DefaultSslEngineFactory;
 import org.junit.jupiter.api.AfterEach;
@@ -264,6 +265,19 @@ class NodeAccessTest {
     }
 
     @Test
+    void markOfAnAgentHidesOnlyAClientWithoutACertificate() throws Exception {
+        Connection check = new Connection(client(null, ca, "TLSv1.3"), node.instance("login")).asAgent().handshake();
+        assertTrue(check.request());
+        check.server.closeOutbound();
+        new Connection(client(null, ca, "TLSv1.3"), node.instance("proxied")).handshake();
+        new Connection(client(stolen, ca, "TLSv1.3"), listener()).asAgent().handshake();
+        awaitReport("clients.json", "\"subject\":\"CN=shop\"");
+        String report = report("clients.json");
+        assertTrue(report.contains("\"listener\":\"proxied\"") && report.contains("\"omittedConnections\":0,"), report);
+        assertFalse(report.contains("\"login\""), report);
+    }
+
+    @Test
     void connectionIsClosedAndForgottenIfItsFailureCannotBeRecorded() throws Exception {
         ReloadableStores stores = listener().stores();
         SSLEngine inner = stores.loaded().engines.createServerSslEngine("10.0.0.7", 40000);
@@ -408,6 +422,13 @@ class NodeAccessTest {
         Connection(DefaultSslEngineFactory clients, FileSslEngineFactory listener) {
             client = clients.createClientSslEngine("node", 9092, "");
             server = listener.createServerSslEngine("10.0.0.7", 40000);
+        }
+
+        Connection asAgent() {
+            SSLParameters parameters = client.getSSLParameters();
+            parameters.setApplicationProtocols(new String[] {"kraftlet-agent"});
+            client.setSSLParameters(parameters);
+            return this;
         }
 
         Connection handshake() throws Exception {
