@@ -1,4 +1,4 @@
-//! The flag `--trust-first`. A time that a person has set applies to every rotation, and the default only to ordered ones.
+//! The flag `--trust-first`. A time that a person has set applies to every rotation, and the default only to urgent ones.
 
 use std::ffi::OsStr;
 use std::time::Duration;

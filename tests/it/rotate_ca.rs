@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
-use kraftlet::state::{CaOwner, CaReplacementStep, after_step, import_ca, new_ca_secret, parse_ca_secret, parse_input};
+use kraftlet::state::{
+    CaOwner, CaReplacementStep, CaSuccessor, after_step, import_ca, new_ca_secret, parse_ca_secret, parse_input,
+};
 use serde_json::{Value, json};
 
 use crate::support::client_cas::root_and_issuer;
@@ -108,7 +110,7 @@ fn rotation_starts_only_with_all_nodes() {
 
     // No signer runs here, so the order remains, and a later run waits for the same rotation.
     let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 5s");
-    assert_eq!(rotate_annotation(&proxied), "now", "{printed}{failed}");
+    assert_eq!(rotate_annotation(&proxied), "wait-for-clients", "{printed}{failed}");
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 1s");
     assert!(code == 1 && failed.contains("stage 1 of 3, trust the next CA: waits for signer"), "{failed}");
     assert!(!printed.contains("create the next CA") && failed.contains("Run the command again"), "{printed}{failed}");
@@ -156,6 +158,45 @@ fn next_ca_that_may_have_leaked_too_is_announced() {
         secret["data"]["next.key"] = next["data"]["tls.key"].clone();
     });
     assert!(is_announced());
+}
+
+#[test]
+fn waiting_command_withdraws_a_short_wait_but_no_lock_out() {
+    let check = |order: &str, flags: &str, want: Value| {
+        let proxied = cluster_of_signer();
+        let next = cluster_of_signer().objects.get(SECRET).unwrap();
+        proxied.objects.edit(SECRET, |secret| {
+            secret["data"]["next.crt"] = next["data"]["tls.crt"].clone();
+            secret["data"]["next.key"] = next["data"]["tls.key"].clone();
+            secret["metadata"]["annotations"]["kraftlet.dev/rotate"] = json!(order);
+        });
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rotate-ca --timeout 1s{flags}"));
+        assert!(code == 1 && failed.contains("stage 1 of 3"), "{failed}");
+        assert_eq!(rotate_annotation(&proxied), want, "{order}{flags}");
+    };
+    check("now", "", Value::Null);
+    check("wait-for-clients", "", Value::Null);
+    check("lock-out", "", json!("lock-out"));
+    check("now", " --lock-out all", json!("now"));
+}
+
+#[test]
+fn waiting_command_lets_an_own_ca_wait_for_clients() {
+    let proxied = cluster_of_signer();
+    let owner = CaOwner::from_secret_name("prod.events").unwrap();
+    let [first, next] =
+        [&proxied, &cluster_of_signer()].map(|one| serde_json::from_value(one.objects.get(SECRET).unwrap()).unwrap());
+    let input = parse_input(&owner, &next).unwrap();
+    let mut both = import_ca(&owner, &first, &input, SystemTime::now()).unwrap().unwrap();
+    both.set_input_name("own");
+    proxied.objects.put(SECRET, json!(both));
+    proxied.objects.put(&SECRET.replace("prod.events", "own"), json!(next));
+
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 1s");
+    assert!(code == 1 && failed.contains("stage 1 of 3"), "{failed}");
+    let stored = parse_ca_secret(&serde_json::from_value(proxied.objects.get(SECRET).unwrap()).unwrap()).unwrap();
+    let clients_until = Some(stored.ca.certificate().not_after());
+    assert_eq!(stored.replacement_state.unwrap().successor, CaSuccessor::Imported { clients_until });
 }
 
 #[test]

@@ -24,6 +24,8 @@ pub(crate) struct RotationActor<'a> {
     pub progress: &'a CommandProgress,
     pub secrets: &'a CaSecrets<'a>,
     pub orders_port: u16,
+    /// Whether the command has `--lock-out`.
+    pub locks_out: bool,
     pub observed: &'a ObservedRotation,
 }
 
@@ -41,7 +43,7 @@ impl RotationActor<'_> {
         for action in actions {
             let RotationAction::Signer(order) = action else { continue };
             self.announce(action);
-            match self.secrets.patch(&self.observed.secret, &order.patch(&self.observed.secret)).await {
+            match self.secrets.patch(&self.observed.secret, &order.patch(&self.observed.secret, self.locks_out)).await {
                 Err(error) if error.is_conflict() => return Ok(false),
                 patched => patched.map_err(|error| self.progress.api_failure(&error))?,
             }

@@ -50,7 +50,7 @@ pub(crate) struct KubectlRotateCaArgs {
     /// Confirm that all clients without the sidecar or the engine trust the next CA, which kraftlet cannot observe
     #[arg(long)]
     trusted_outside: bool,
-    /// Do not wait for this client, as the command names it; "all" for every client. Can be repeated
+    /// Do not wait for this client, as the command names it; "all" for every client, after a leak. Can be repeated
     #[arg(long, value_name = "CLIENT")]
     lock_out: Vec<String>,
     #[command(flatten)]
@@ -108,7 +108,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
         if args.dry_run || error.exit() != Exit::Retryable {
             return error;
         }
-        let note = "Run the command again to continue. Without it, the signer ends each stage after its usual time.";
+        let note = "Run the command again to continue. Without it, the signer continues by itself; kubectl kraftlet status shows when.";
         error.with_notes(vec![note.to_owned()])
     })
 }
@@ -197,6 +197,7 @@ impl Rotation<'_> {
         self.progress.print(UNKNOWABLE);
         let mut observed = self.observe_first().await?;
         let first_signing = observed.observation.signing;
+        let existing_cas = [Some(first_signing), observed.observation.next];
         self.print_earlier_rotation(self.plan(&observed, false).stage, &observed);
         let mut acted_at = Instant::now();
         loop {
@@ -206,8 +207,14 @@ impl Rotation<'_> {
             if step.stage == RotationStage::Idle && stage != RotationStage::Idle && step.holds.is_empty() {
                 self.record_revision(&observed).await;
                 self.check_key_is_replaced(&observed)?;
-                self.print_result(first_signing, &observed);
-                return Ok(());
+                let has_existed = existing_cas.contains(&Some(observed.observation.signing));
+                if !has_existed || !self.replaces_every_key(&observed) {
+                    self.print_result(first_signing, &observed);
+                    self.print_existing_key(has_existed, &observed);
+                    return Ok(());
+                }
+                self.progress.print("the key that signs now existed before this command, so one more rotation follows");
+                stage = RotationStage::Idle;
             }
             if step.stage == RotationStage::Idle
                 && step.holds.is_empty()
@@ -231,6 +238,7 @@ impl Rotation<'_> {
             let due = Vec::from_iter(step.actions.iter().filter(is_due).cloned());
             let is_late = Instant::now() >= deadline;
             if is_late || due.is_empty() && acted_at.elapsed() > SILENT_WAIT {
+                self.extend_first_stage(&step, &observed).await?;
                 self.print_new_holds(&step, &mut printed_holds);
             }
             if is_late {
@@ -252,13 +260,34 @@ impl Rotation<'_> {
         self.progress.retry_until("observing", async || self.observer.observe().await).await
     }
 
+    fn locks_out_all(&self) -> bool {
+        self.args.lock_out.iter().any(|name| name == ALL_CLIENTS)
+    }
+
+    /// After a leak, the next CA may have leaked too. It stays only if the user supplies it, or has prepared clients for it.
+    fn replaces_every_key(&self, observed: &ObservedRotation) -> bool {
+        self.locks_out_all() && !self.args.trusted_outside && observed.issuer.origin() != CaOrigin::Brought
+    }
+
+    /// A person may end the command while it waits. The signer must then not lock out the client a day later.
+    async fn extend_first_stage(&self, step: &RotationStep, observed: &ObservedRotation) -> Result<(), CommandError> {
+        let is_waiting = observed.observation.next.is_some() && !step.holds.is_empty() && self.args.lock_out.is_empty();
+        let patch = observed.secret.long_wait_patch(observed.issuer.ca.certificate().not_after());
+        let Some(patch) = patch.filter(|_| is_waiting) else { return Ok(()) };
+        match self.observer.secrets.patch(&observed.secret, &patch).await {
+            // The next observation has the new version.
+            Err(error) if error.is_conflict() => Ok(()),
+            patched => patched.map_err(|error| self.progress.api_failure(&error)),
+        }
+    }
+
     /// After a leak, the stored rotation must not depend on the user's Secret. Otherwise its owner corrects that first.
     fn check_input(&self, stage: RotationStage, observed: &ObservedRotation) -> Result<(), CommandError> {
         let Some(error) = observed.input_error.clone() else { return Ok(()) };
         if stage == RotationStage::Idle {
             return Err(error.into());
         }
-        if self.args.lock_out.iter().any(|name| name == ALL_CLIENTS) {
+        if self.locks_out_all() {
             return Ok(());
         }
         let note = "Correct that Secret. After a leak, --lock-out all completes the stored rotation without it.";
@@ -325,6 +354,7 @@ impl Rotation<'_> {
             progress: &self.progress,
             secrets: &self.observer.secrets,
             orders_port: self.args.orders.port,
+            locks_out: !self.args.lock_out.is_empty(),
             observed,
         }
     }
@@ -344,13 +374,19 @@ impl Rotation<'_> {
                     "the rotation ends with the CA in Secret {input}; if that key has leaked, replace it"
                 ));
             }
+        } else if self.replaces_every_key(observed) {
+            if stage != RotationStage::Idle {
+                self.progress
+                    .print("this run completes the rotation in progress, and also replaces a CA that exists already");
+            }
         } else if stage > RotationStage::Trust && observed.observation.is_published {
             let subject = observed.issuer.ca.certificate().subject();
             self.progress.print(&format!(
                 "this run completes an earlier rotation and keeps {subject}; a second run replaces it"
             ));
         } else if observed.observation.next.is_some() {
-            self.progress.print("the next CA exists already; if its Secret has leaked since, a second run replaces it");
+            self.progress
+                .print("the next CA exists already; if its Secret has leaked since, --lock-out all replaces it too");
         }
     }
 
@@ -376,6 +412,17 @@ impl Rotation<'_> {
         }
         if let Some(note) = further_trust(observed) {
             self.progress.print(&note);
+        }
+    }
+
+    /// The last line. A user's key is always older than its import.
+    fn print_existing_key(&self, has_existed: bool, observed: &ObservedRotation) {
+        let is_users = observed.issuer.origin() == CaOrigin::Brought;
+        if self.locks_out_all() && (has_existed || is_users) {
+            let remedy =
+                if is_users { "store a new one, and run it again" } else { "run it without --trusted-outside" };
+            self.progress
+                .print(&format!("the key that signs now existed before this command; if it has leaked, {remedy}"));
         }
     }
 
@@ -407,7 +454,7 @@ impl Rotation<'_> {
         let has_outside_client = holds.iter().any(|hold| hold.needs_new_files);
         match stage {
             RotationStage::Trust if has_outside_client => {
-                Some(format!("{need} within a day. Then run this command with --trusted-outside."))
+                Some(format!("{need}. Then run this command with --trusted-outside."))
             }
             RotationStage::Trust if holds.iter().any(|hold| hold.name == UNKNOWN_CLIENTS) => {
                 Some("If all clients have the sidecar or trust the next CA, add --trusted-outside.".to_owned())

@@ -75,9 +75,9 @@ impl CaGenerations {
 
 impl CaRotationOrder {
     /// With the version, the patch cannot end another stage than the one that was observed.
-    pub(crate) fn patch(self, observed: &CaSecret) -> Value {
+    pub(crate) fn patch(self, observed: &CaSecret, locks_out: bool) -> Value {
         match self {
-            Self::CreateNext => observed.rotation_patch(),
+            Self::CreateNext => observed.rotation_patch(locks_out),
             Self::SignWithNext => observed.time_patch(CaTime::NextTrustedSince, LONG_AGO),
             Self::RemoveOld => observed.time_patch(CaTime::OldUntil, LONG_AGO),
         }

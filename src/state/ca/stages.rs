@@ -26,7 +26,7 @@ pub struct CaReplacementState {
     pub next: Option<NextCa>,
     /// No leaf of an earlier CA expires later; `None` if no earlier CA is trusted.
     pub old_until: Option<SystemTime>,
-    /// Whether a person has requested the next CA before the renew point.
+    /// Whether a person has requested the next CA before the renew point. Once it exists: whether it is to sign soon.
     pub is_requested: bool,
     pub successor: CaSuccessor,
 }
@@ -59,7 +59,7 @@ pub struct CaReplacementSchedule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TrustFirst {
     Exactly(Duration),
-    /// A rotation that no person has requested waits longer, because people have to copy truststores.
+    /// A rotation that is not urgent waits longer, because people have to copy truststores.
     AtLeast(Duration),
 }
 

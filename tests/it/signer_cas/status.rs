@@ -61,6 +61,21 @@ fn unrequested_rotation_waits_a_year_unless_the_flag_is_set() {
 }
 
 #[test]
+fn rotation_of_the_command_waits_a_year_unless_it_locks_out() {
+    for (order, want) in [("wait-for-clients", 365), ("lock-out", 1), ("now", 1)] {
+        let bench = SignerTestBench::start(&["--ca-namespace=cas"]);
+        let key = KeyPair::generate().unwrap();
+        let certificate = aged_ca("old", 10, 3640).self_signed(&key).unwrap().pem();
+        let mut stored = TestCa { certificate, key: key.serialize_pem() }.format_2_secret(SECRET);
+        stored["metadata"]["annotations"]["kraftlet.dev/rotate"] = json!(order);
+        bench.objects.put(SECRET, stored);
+        let signs_at = wait_for("the next CA", || status(&bench).succession?.next_signs_at);
+        let left = signs_at.duration_since(SystemTime::now()).unwrap();
+        assert_eq!((left + DAY / 2).as_secs() / DAY.as_secs(), want, "{order}");
+    }
+}
+
+#[test]
 fn root_that_only_clients_get_is_reported_by_all() {
     let bench = SignerTestBench::start(&["--ca-namespace=cas", "--allowed-name=prod.events=events-node"]);
     let root_key = KeyPair::generate().unwrap();

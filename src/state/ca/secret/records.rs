@@ -34,8 +34,13 @@ pub(crate) const ANCHORS: &str = "kraftlet.dev/anchors";
 /// Set by a person: the CA that was set aside or retired, and shall return. The signer removes it.
 pub(crate) const RESTORE: &str = "kraftlet.dev/restore";
 
-/// Set by a person, with any value: start a rotation now. It is removed when the next CA signs.
+/// Set by a person, with any value: start a rotation now. It is removed when the next CA signs. Without it, the next CA
+/// waits as in an automatic rotation.
 pub(super) const ROTATE: &str = "kraftlet.dev/rotate";
+
+/// The values that `rotate-ca` gives [`ROTATE`]. The first one only orders the next CA, and does not shorten its wait.
+const ROTATE_PATIENTLY: &str = "wait-for-clients";
+const ROTATE_WITH_LOCK_OUT: &str = "lock-out";
 
 /// The only key of a Secret that orders a new CA: the SHA-256 of the published trust anchors, in hex.
 pub(crate) const ORDER_KEY: &str = "replace-ca";
@@ -237,7 +242,7 @@ impl CaSecret {
     }
 
     pub(crate) fn has_rotation_order(&self) -> bool {
-        self.annotation(ROTATE).is_some()
+        self.annotation(ROTATE).is_some_and(|order| order != ROTATE_PATIENTLY || self.next_certificate().is_none())
     }
 
     pub(crate) fn has_restore_order(&self) -> bool {
@@ -248,8 +253,20 @@ impl CaSecret {
         self.metadata.annotations.remove(RESTORE)
     }
 
-    pub(crate) fn rotation_patch(&self) -> Value {
-        self.patch_of_this_version(ROTATE, "now")
+    pub(crate) fn rotation_patch(&self, locks_out: bool) -> Value {
+        self.patch_of_this_version(ROTATE, if locks_out { ROTATE_WITH_LOCK_OUT } else { ROTATE_PATIENTLY })
+    }
+
+    /// Gives the next CA the longest wait, also with a signer of an earlier release. `None` if it has that already, or if
+    /// the rotation began with `--lock-out`. The CA that signs expires at `not_after`.
+    pub(crate) fn long_wait_patch(&self, not_after: SystemTime) -> Option<Value> {
+        if self.is_copy() {
+            let is_shorter = self.time(CaTime::ClientsUntil, None) < Some(not_after);
+            let until = format!("{:.0}", reporting::rfc3339(not_after));
+            return is_shorter.then(|| self.time_patch(CaTime::ClientsUntil, &until));
+        }
+        let is_ordered = self.annotation(ROTATE).is_some_and(|order| order != ROTATE_WITH_LOCK_OUT);
+        is_ordered.then(|| self.patch_of_this_version(ROTATE, Value::Null))
     }
 
     pub(crate) fn input_patch(&self, name: &str) -> Value {
@@ -265,7 +282,7 @@ impl CaSecret {
         json!({"metadata": {"annotations": {CaTime::CompletingUntil.annotation(): until}}})
     }
 
-    fn patch_of_this_version(&self, annotation: &str, value: &str) -> Value {
-        json!({"metadata": {"resourceVersion": self.resource_version(), "annotations": {annotation: value}}})
+    fn patch_of_this_version(&self, annotation: &str, value: impl Into<Value>) -> Value {
+        json!({"metadata": {"resourceVersion": self.resource_version(), "annotations": {annotation: value.into()}}})
     }
 }
