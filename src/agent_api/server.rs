@@ -3,14 +3,17 @@
 //! Responses come from memory: they are made from the latest snapshot, and an order is only queued. The preStop hook
 //! waits, and a verdict on a stop waits for a query of the peers. So do the requests of a recovery, and those about clients, whose lists are too large for the snapshot.
 //!
+//! Only a caller in the pod, or one through a port-forward, gets the names of topics and principals.
+//!
 //! This file does I/O.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 use std::{fmt, io};
 
+use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::header::HeaderValue;
 use hyper::{Request, StatusCode, header};
@@ -32,7 +35,7 @@ use crate::agent_api::{page, routes};
 use crate::base::network::{
     AGENT_RATES, HandshakeLimiter, HttpCaller, HttpPort, HttpResponse, PortTls, RefusalBody, response,
 };
-use crate::base::reporting::{BoundedText, rfc3339};
+use crate::base::reporting::{BoundedText, rfc3339, without_names};
 use crate::base::{HasReason, Reason, ReportedError, error_chain, network, steady_now};
 use crate::cluster::{ScaleDownPolicy, ScaleDownRequest};
 use crate::health;
@@ -138,16 +141,41 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
 }
 
 async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Request<Bytes>) -> HttpResponse {
+    let source = request.extensions().get::<HttpCaller>().map_or(IpAddr::from([0; 4]), |caller| caller.address);
+    let answer = route_response(port, server, source, request).await;
+    if port == AgentPort::Orders || is_in_pod(source) {
+        return answer;
+    }
+    let (head, body) = answer.into_parts();
+    let Ok(body) = body.collect().await;
+    HttpResponse::from_parts(head, Full::from(without_names(&String::from_utf8_lossy(&body.to_bytes()))))
+}
+
+/// Other loopback addresses do not count, because Istio's proxy forwards the requests of other pods from 127.0.0.6.
+fn is_in_pod(source: IpAddr) -> bool {
+    source.to_canonical() == Ipv4Addr::LOCALHOST || source == Ipv6Addr::LOCALHOST
+}
+
+fn snapshot_for(server: &AgentServerState, source: IpAddr) -> Arc<Snapshot> {
+    let snapshot = server.context.snapshots.borrow();
+    if is_in_pod(source) { Arc::clone(&snapshot) } else { Arc::new(health::public_snapshot(&snapshot)) }
+}
+
+async fn route_response(
+    port: AgentPort,
+    server: Arc<AgentServerState>,
+    source: IpAddr,
+    request: Request<Bytes>,
+) -> HttpResponse {
     let (head, body) = request.into_parts();
     let AgentServerContext { snapshots, host_names, .. } = &server.context;
-    let source = head.extensions.get::<HttpCaller>().map_or(IpAddr::from([0; 4]), |caller| caller.address);
     match routes::route(port, host_names, &head.method, head.uri.path(), &head.headers) {
         Ok(HttpRoute::Probe(Probe::SafeToStop)) => verdict_response(&server, source, head.uri.query()).await,
         Ok(HttpRoute::Probe(Probe::SafeToRemove)) => match routes::other_node(head.uri.query()) {
             Some(node_id) => other_removal_response(&snapshots.borrow(), node_id),
-            None => probe_response(&server, Probe::SafeToRemove, false),
+            None => probe_response(&server, source, Probe::SafeToRemove, false),
         },
-        Ok(HttpRoute::Probe(probe)) => probe_response(&server, probe, routes::is_verbose(head.uri.query())),
+        Ok(HttpRoute::Probe(probe)) => probe_response(&server, source, probe, routes::is_verbose(head.uri.query())),
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
         Ok(HttpRoute::DeprecatedPrestop) => deprecated_prestop_response(&server, source).await,
         Ok(HttpRoute::Order(path)) => accept_order(&server, OrderKind::parse(path, &body)),
@@ -157,10 +185,10 @@ async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Reques
             Ok(changes) => access_response(&server.context, AccessQuery::Revoke(changes)).await,
             Err(error) => refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, error),
         },
-        Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, &body),
+        Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, source, &body),
         Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, body).await,
-        Ok(HttpRoute::Page) => page_response(&snapshots.borrow()),
-        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshots.borrow())),
+        Ok(HttpRoute::Page) => page_response(&snapshot_for(&server, source)),
+        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshot_for(&server, source))),
         Ok(HttpRoute::PeerStatus) => {
             response(StatusCode::OK, "application/json", health::render_peer_status(&snapshots.borrow()))
         }
@@ -196,7 +224,11 @@ async fn verdict_response(server: &AgentServerState, source: IpAddr, query: Opti
     let has_round = check_peers(&server.context.peer_checks, wait).await;
     // Without any decision, the probe fails with a message of its own.
     let is_checked = server.context.snapshots.borrow().stop.as_ref().is_none_or(StopDecision::is_checked);
-    if has_round && is_checked { probe_response(server, Probe::SafeToStop, false) } else { peers_unchecked(server) }
+    if has_round && is_checked {
+        probe_response(server, source, Probe::SafeToStop, false)
+    } else {
+        peers_unchecked(server)
+    }
 }
 
 fn peers_unchecked(server: &AgentServerState) -> HttpResponse {
@@ -209,9 +241,9 @@ fn peers_unchecked(server: &AgentServerState) -> HttpResponse {
     response(StatusCode::SERVICE_UNAVAILABLE, "application/json", health::render_stop(false, &message, stop.as_ref()))
 }
 
-fn probe_response(server: &AgentServerState, probe: Probe, verbose: bool) -> HttpResponse {
+fn probe_response(server: &AgentServerState, source: IpAddr, probe: Probe, verbose: bool) -> HttpResponse {
     let began = Instant::now();
-    let snapshot = server.context.snapshots.borrow();
+    let snapshot = snapshot_for(server, source);
     // The wall clock may have been set since the snapshot was published.
     let now_on_snapshot_clock = snapshot.clock_step.to_wall(steady_now());
     let result = match probe {
@@ -270,7 +302,7 @@ fn stop_with_start_refusals(snapshot: &Snapshot) -> Option<StopDecision> {
     Some(stop)
 }
 
-fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) -> HttpResponse {
+fn scale_down_response(port: AgentPort, server: &AgentServerState, source: IpAddr, body: &[u8]) -> HttpResponse {
     let policy = *server.context.scale_down_policy.borrow();
     if port == AgentPort::Read && !policy.is_automatic {
         let message = "the settings in this pod do not have membership.scaleDown: auto";
@@ -283,7 +315,7 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, body: &[u8]) 
     if replicas < policy.own_replicas {
         server.context.scale_down.send_replace(Some(ScaleDownRequest { replicas, at: Instant::now().into_std() }));
     }
-    probe_response(server, Probe::SafeToRemove, false)
+    probe_response(server, source, Probe::SafeToRemove, false)
 }
 
 /// Announces the shutdown of this node, and responds when it is safe to stop, or after the longest wait. The kubelet

@@ -7,6 +7,7 @@
 
 use std::time::SystemTime;
 
+use crate::base::reporting::named;
 use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::ca_expiry::ca_expiry;
@@ -99,8 +100,9 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             // Controllers respond with CLUSTER_AUTHORIZATION_FAILED, and the node exits at the next leader change.
             let principal = principal.replace(char::is_control, " ");
             let super_users = super_users.iter().map(String::as_str).collect::<Vec<_>>().join(";");
+            let super_users = named("other principals", super_users);
             let message = if principal == "User:" {
-                format!("leaf {name} has no subject; want a commonName in it that super.users has: {super_users}")
+                format!("leaf {name} has no subject; want a commonName, because super.users has {super_users}")
             } else {
                 format!("principal {principal} is not a super user; super.users has {super_users}")
             };
@@ -448,7 +450,7 @@ mod tests {
         check(
             &other,
             &[
-                "PrincipalNotSuperUser: principal User:O=acme,CN=node is not a super user; super.users has User:CN=admin;User:CN=node",
+                "PrincipalNotSuperUser: principal User:O=acme,CN=node is not a super user; super.users has other principals (User:CN=admin;User:CN=node)",
             ],
         );
         let unchecked = CertificateRequirements { authorization: PrincipalAuthorization::NotChecked, ..requirements() };

@@ -11,6 +11,7 @@ mod probe;
 mod restart_symptoms;
 mod pod_events;
 mod node_health;
+mod public_snapshot;
 mod watchdog;
 mod metrics;
 mod prestop;
@@ -30,6 +31,7 @@ pub use prestop::{PrestopWait, is_released, is_unblocked, max_prestop_wait, pres
 pub use probe::{
     Probe, ProbeResult, other_safe_to_remove, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz,
 };
+pub use public_snapshot::public_snapshot;
 pub use restart_symptoms::StartPeriod;
 pub use snapshot::{
     AccessSnapshot, AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind,

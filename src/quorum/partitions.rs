@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::reporting::named;
 use crate::base::{Reason, SteadyTime};
 use crate::kafka::{ListedBroker, NodeId, TopicDescription, TopicPartitionInfo};
 use crate::quorum::peer_links::{PeerLinks, SpareRole, describe_unavailable};
@@ -221,9 +222,10 @@ impl PartitionSample {
     }
 }
 
+/// `a partition (orders-0)`.
 impl fmt::Display for ReplicatedPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.index)
+        f.write_str(&named("a partition", format_args!("{}-{}", self.topic, self.index)))
     }
 }
 
@@ -232,7 +234,7 @@ impl fmt::Display for PartitionSample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let more = if self.count > MAX_NAMES as u64 { ", …" } else { "" };
         let noun = if self.count == 1 { "partition" } else { "partitions" };
-        write!(f, "{} {noun} ({}{more})", self.count, self.names.join(", "))
+        write!(f, "{} {}", self.count, named(noun, self.names.join(", ") + more))
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::base::reporting::{HealthCondition, pluralize};
+use crate::base::reporting::{HealthCondition, named, pluralize};
 use crate::base::{Reason, SteadyTime};
 use crate::kafka::{NodeId, PartitionSet, THROTTLED_REPLICAS_KEYS};
 use crate::quorum::conditions::{STATUS, condition_with_remedy};
@@ -222,8 +222,8 @@ impl ReplicationHistory {
         if !throttled_topics.is_empty() {
             let names: Vec<&str> = throttled_topics.iter().take(MAX_TOPIC_NAMES).map(String::as_str).collect();
             let more = if throttled_topics.len() > MAX_TOPIC_NAMES { ", …" } else { "" };
-            let topics = pluralize(throttled_topics.len(), "topic");
-            parts.push(format!("replicas are throttled in {topics} ({}{more})", names.join(", ")));
+            let topics = named(&pluralize(throttled_topics.len(), "topic"), names.join(", ") + more);
+            parts.push(format!("replicas are throttled in {topics}"));
         }
         let message = format!(
             "no reassignment runs, but {}; a throttled replica that is out of sync may never catch up",

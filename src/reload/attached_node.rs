@@ -482,7 +482,7 @@ mod tests {
         check(&in_use, &in_use, &stranger, &[incomplete]);
         let other = leaf("other", HOST);
         let principal = "PrincipalNotSuperUser: principal User:CN=other is not a super user; super.users has \
-                         User:CN=demo-pods.demo.svc";
+                         other principals (User:CN=demo-pods.demo.svc)";
         check(&other, &other, &ca, &[principal]);
         let host = leaf("demo-pods.demo.svc", "b");
         let not_covered = "HostNotCovered: leaf <leaf> does not cover host \

@@ -26,11 +26,11 @@ impl TopicSizes {
         }
     }
 
-    /// For example `orders (900 MiB), logs (20 MiB)`; `None` without a topic.
+    /// For example `orders: 900 MiB, logs: 20 MiB`; `None` without a topic.
     pub fn describe_largest(&self) -> Option<String> {
         let mut topics = Vec::from_iter(&self.0);
         topics.sort_by_key(|(_, bytes)| Reverse(**bytes));
-        let named = topics.iter().take(MAX_NAMED).map(|(topic, bytes)| format!("{topic} ({} MiB)", **bytes >> 20));
+        let named = topics.iter().take(MAX_NAMED).map(|(topic, bytes)| format!("{topic}: {} MiB", **bytes >> 20));
         Some(Vec::from_iter(named).join(", ")).filter(|text| !text.is_empty())
     }
 }
@@ -47,7 +47,7 @@ mod tests {
             sizes.add(folder, mib << 20);
         }
         (0..2 * MAX_TOPICS).for_each(|index| sizes.add(&format!("small{index}-0"), 1));
-        assert_eq!(sizes.describe_largest().unwrap(), "a-b (10 MiB), c (7 MiB), d (2 MiB)");
+        assert_eq!(sizes.describe_largest().unwrap(), "a-b: 10 MiB, c: 7 MiB, d: 2 MiB");
         assert_eq!(sizes.0.len(), MAX_TOPICS);
     }
 }

@@ -119,6 +119,16 @@ async fn refusal(objects: &FakeApiObjects, request: Value) -> String {
 }
 
 #[tokio::test]
+async fn refusal_names_the_command_that_shows_the_partitions() {
+    let blockers = json!([{"reason": "PartitionsAtMinIsr", "message": "2 partitions"}]);
+    let (port, _agent) = start_agent(blockers).await;
+    let objects = cluster(port);
+    let refusal = review(&replica(&objects), eviction("events-0")).await["status"]["message"].to_string();
+    let want = "2 partitions. To see the partitions, run `kubectl kraftlet status events-0 -n prod -o json";
+    assert!(refusal.contains(want), "{refusal}");
+}
+
+#[tokio::test]
 async fn refusal_has_429_and_is_a_metric_until_it_ends() {
     let (port, _agent) = start_agent(at_minimum()).await;
     let objects = cluster(port);

@@ -10,13 +10,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::agent_api::{AcceptedOrder, AgentSockets, AgentTarget, OrderKind};
-use kraftlet::base::HasReason;
-use kraftlet::base::reporting::{BoundedText, ReasonText};
-use kraftlet::health::{OrderState, OrderStatus, Snapshot};
-use kraftlet::quorum::ControllerStatus;
+use kraftlet::base::reporting::{BoundedText, HealthCondition, ReasonText};
+use kraftlet::base::{HasReason, Reason};
+use kraftlet::health::{AgentEvent, OrderState, OrderStatus, Snapshot};
+use kraftlet::quorum::{ControllerStatus, PartitionSample, StopFinding};
 use kraftlet::{agent_api, health};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -159,6 +159,62 @@ fn the_read_port_answers_from_the_snapshot() {
         assert!(answer.starts_with(&format!("HTTP/1.1 {want}\r\n")), "{method} {path}: {answer}");
         assert!(answer.contains("\"reason\""), "{answer}");
     }
+}
+
+#[test]
+fn other_pods_get_counts_and_no_names() {
+    let mut snapshot = healthy_snapshot("demo-0");
+    let now = SystemTime::now();
+    let mut sample = PartitionSample::default();
+    (0..5).for_each(|index| sample.add("private", index));
+    let at_risk = format!("{sample}: User:private needs an ACL; run tool --topic private --alter");
+    let stop = snapshot.stop.as_mut().unwrap();
+    stop.observed_at = Some(now + LONG_TIMEOUT);
+    stop.blockers = vec![StopFinding::new(Reason::PartitionsAtMinIsr, &at_risk)];
+    snapshot.conditions = vec![
+        HealthCondition::new(Reason::BrokerDrainBlocked, &at_risk, now, now),
+        HealthCondition::new(Reason::SettingsRefused, "unknown key in the entry of private", now, now),
+    ];
+    let (reason, message) = (ReasonText::from(Reason::BrokerRebalancing), BoundedText::new("first private-0"));
+    snapshot.events.push(AgentEvent { at: now, reason: reason.clone(), message: message.clone() });
+    snapshot.report_order(OrderStatus { number: 1, accepted_at: now, state: OrderState::Done, reason, message });
+    snapshot.certificates[0].installed.as_mut().unwrap().subject = BoundedText::new("CN=private");
+    let agent = TestAgent::with_snapshot(snapshot);
+
+    let minimal = "prefer: return=minimal\r\n";
+    for (path, headers, has_names) in [
+        ("/", "", true),
+        ("/v1/status", "", true),
+        ("/v1/status", minimal, true),
+        ("/v1/safe-to-remove", "", true),
+        ("/v1/safe-to-stop", "", false),
+        ("/readyz?verbose", "", false),
+        ("/metrics", "", false),
+    ] {
+        let request = request("GET", path, headers, "");
+        let (in_pod, outside) = (send_raw(agent.read, &request), send_from_proxy(agent.read, &request));
+        assert!(!outside.contains("private"), "{path}: {outside}");
+        assert_eq!(outside.lines().next(), in_pod.lines().next(), "{path}");
+        if has_names {
+            assert!(in_pod.contains("5 partitions (private-0, ") && outside.contains("5 partitions: "), "{outside}");
+        }
+    }
+
+    let status = send_from_proxy(agent.read, &request("GET", "/v1/status", "", ""));
+    let status = health::parse_status(status.split_once("\r\n\r\n").unwrap().1.as_bytes()).unwrap();
+    assert!(health::is_refusal_of_newer_key("0.1.0", status.conditions[1].message.as_str()));
+}
+
+/// From the address of Istio's proxy, which stands for another pod.
+fn send_from_proxy(address: SocketAddr, request: &[u8]) -> String {
+    run(async {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::new(127, 0, 0, 6), 0).into()).unwrap();
+        let mut stream = socket.connect(address).await.unwrap().into_std().unwrap();
+        stream.set_nonblocking(false).unwrap();
+        stream.write_all(request).unwrap();
+        std::io::read_to_string(stream).unwrap()
+    })
 }
 
 #[test]

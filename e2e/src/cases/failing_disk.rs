@@ -45,7 +45,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 
     let length = free_bytes.saturating_sub(FREE_BYTES).to_string();
     output_of(Command::new("fallocate").args(["--length", &length]).arg(disk.join("filler")))?;
-    expect_condition(context, cluster, "LogDirNearlyFull", "largest topics: large")?;
+    expect_condition(context, cluster, "LogDirNearlyFull", "largest topics (large")?;
     expect_reasons(context, cluster, &["LogDirNearlyFull"], &[])?;
 
     // The same as after corrupt metadata (Documentation/ABI/testing/sysfs-fs-ext4).

@@ -60,7 +60,10 @@ fn one_active_partition(context: &CaseContext<'_>) -> Result<()> {
         cluster.stop_pod("demo-1")?;
     }
     expect_write(context, &cluster)?;
-    context.verify("the first verdict names the replica", verdict.body.contains("broker 2 does not copy orders-1 "))?;
+    context.verify(
+        "the first verdict names the replica",
+        verdict.body.contains("broker 2 does not copy a partition (orders-1) "),
+    )?;
 
     replace_file(&blocked, "")?;
     expect_verdict(context, cluster.node("demo-1")?, 200, "")?;

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::reporting::named;
 use crate::kafka::protocol::config_requests;
 use crate::kafka::protocol::config_requests::ResourceResult;
-use crate::kafka::protocol::requests::{ResponseError, check_error_code};
+use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code};
 use crate::kafka::wire::WireReader;
 
 /// The effective values of one topic or broker, by key. A key without a value is left out.
@@ -43,8 +44,9 @@ pub(crate) fn decode_updates(reader: WireReader<'_>, requested: usize) -> Result
 fn check_all(mut results: Vec<ResourceResult<'_>>, requested: usize) -> Result<Vec<ResourceResult<'_>>, ResponseError> {
     let count = results.len();
     results.retain(|result| !result.is_deleted_topic());
-    for result in &results {
-        check_error_code(result.code.0, Some(&format!("{}: {}", result.name, result.message.unwrap_or_default())))?;
+    if let Some(failed) = results.iter().find(|result| result.code != ErrorCode::NONE) {
+        let message = format!("{}: {}", failed.name, failed.message.unwrap_or_default());
+        check_error_code(failed.code.0, Some(&if failed.is_topic() { named("a topic", message) } else { message }))?;
     }
     if count == requested { Ok(results) } else { Err(ResponseError::missing("each requested resource")) }
 }
@@ -66,13 +68,14 @@ mod tests {
         for (code, requested, want) in [
             (0, 1, Ok(vec![("a".to_owned(), values)])),
             (3, 1, Ok(vec![])),
-            (29, 1, Err("the response is TOPIC_AUTHORIZATION_FAILED, error 29 (a: no)")),
+            (29, 1, Err("the response is TOPIC_AUTHORIZATION_FAILED, error 29 (a topic (a: no))")),
             (0, 2, Err("the response does not contain each requested resource")),
         ] {
             let config = |key, value| DescribeConfigsResourceResult::default().with_name(text(key)).with_value(value);
             let result = DescribeConfigsResult::default()
                 .with_error_code(code)
                 .with_error_message(Some(text("no")))
+                .with_resource_type(2)
                 .with_resource_name(text("a"))
                 .with_configs(vec![config("x", Some(text("1"))), config("y", None)]);
             let mut bytes = Vec::new();

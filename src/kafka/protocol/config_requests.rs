@@ -89,6 +89,10 @@ impl ResourceResult<'_> {
         }
     }
 
+    pub(crate) fn is_topic(&self) -> bool {
+        self.resource_type == TOPIC
+    }
+
     pub(crate) fn is_deleted_topic(&self) -> bool {
         self.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::reporting::named;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
 use crate::kafka::wire::{WireReader, WireWriter, sanitize_peer_text};
@@ -81,7 +82,7 @@ pub fn decode_alter_reassignments(mut reader: WireReader<'_>, version: i16) -> R
                 return Ok(());
             }
             let cause = message.map(|text| format!(": {text}")).unwrap_or_default();
-            check_error_code(code, Some(&format!("{topic}-{partition}{cause}")))
+            check_error_code(code, Some(&named("a partition", format_args!("{topic}-{partition}{cause}"))))
         })
     })?;
     Ok(())
@@ -216,9 +217,14 @@ mod tests {
         for (code, codes, message, want) in [
             (0, [0, 0], None, None),
             (0, [3, 0], Some("Unable to find a topic named a."), None),
-            (0, [3, 39], Some("no\nbroker"), Some("INVALID_REPLICA_ASSIGNMENT, error 39 (a-7: nobroker)")),
-            (0, [39, 7], None, Some("INVALID_REPLICA_ASSIGNMENT, error 39 (a-0)")),
-            (0, [7, 39], Some(""), Some("REQUEST_TIMED_OUT, error 7 (a-0)")),
+            (
+                0,
+                [3, 39],
+                Some("no\nbroker"),
+                Some("INVALID_REPLICA_ASSIGNMENT, error 39 (a partition (a-7: no broker))"),
+            ),
+            (0, [39, 7], None, Some("INVALID_REPLICA_ASSIGNMENT, error 39 (a partition (a-0))")),
+            (0, [7, 39], Some(""), Some("REQUEST_TIMED_OUT, error 7 (a partition (a-0))")),
             (41, [0, 0], None, Some("NOT_CONTROLLER, error 41")),
         ] {
             for version in [0, 1] {

@@ -4,6 +4,7 @@
 //! error for each. DescribeTopicPartitions (KIP-966) has pages, but takes quadratic time: the broker sorts the names of all
 //! remaining topics for each page.
 
+use crate::base::reporting::named;
 use crate::kafka::node_id::NodeId;
 use crate::kafka::protocol::requests::{ErrorCode, ResponseError, check_error_code, read_node_id};
 use crate::kafka::uuid::Uuid;
@@ -99,7 +100,9 @@ pub(crate) fn decode_topic(reader: &mut WireReader<'_>) -> Result<Option<(Uuid, 
 
     // Kafka does not disclose the name of a topic that the principal may not describe.
     let name = name.map_or_else(|| format!("the topic with id {id}"), str::to_owned);
-    check_error_code(code, Some(&name))?;
+    if ErrorCode(code) != ErrorCode::NONE {
+        check_error_code(code, Some(&named("a topic", &name)))?;
+    }
     Ok(Some((id, TopicDescription { name, partitions })))
 }
 
@@ -198,7 +201,7 @@ mod tests {
             (0, 2, Ok(2)),
             (3, 2, Ok(0)),
             (100, 2, Ok(0)),
-            (29, 2, Err("the response is TOPIC_AUTHORIZATION_FAILED, error 29 (a)")),
+            (29, 2, Err("the response is TOPIC_AUTHORIZATION_FAILED, error 29 (a topic (a))")),
             (0, 3, Err("the response does not contain each requested topic")),
         ] {
             let mut count = 0;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::base::reporting::pluralize;
+use crate::base::reporting::{named, pluralize};
 use crate::kafka::{
     ListedBroker, NodeId, OngoingReassignment, OngoingReassignments, PartitionSet, ReplicaAssignment, TopicDescription,
     TopicPartitionInfo,
@@ -115,17 +115,18 @@ impl DrainPlanner {
             self.add_move_in_progress(topic, partition);
             return;
         };
-        let (index, count) = (partition.index, replicas.len());
+        let count = replicas.len();
+        let name = || named("a partition", format_args!("{topic}-{}", partition.index));
         let wanted = self.brokers.values().filter(|load| load.is_wanted).count();
         if count > wanted {
-            self.skip(format!("{topic}-{index} has {count} replicas, and only {wanted} brokers would remain"));
+            self.skip(format!("{} has {count} replicas, and only {wanted} brokers would remain", name()));
             self.is_broker_needed = true;
         } else if self.is_moved_by_another_agent(&replicas) {
             // Not in this plan.
         } else if let Some(obstacle) = self.obstacle(partition, &replicas) {
-            self.skip(format!("{topic}-{index} {obstacle}"));
+            self.skip(format!("{} {obstacle}", name()));
         } else if self.targets(&replicas).next().is_none() || self.count_running() < count {
-            self.skip(format!("the brokers that may get {topic}-{index} are down"));
+            self.skip(format!("the brokers that may get {} are down", name()));
         } else if self.movable.len() < MAX_MOVES {
             self.movable.push(ReplicaAssignment { topic: topic.to_owned(), partition: partition.index, replicas });
         }
@@ -146,7 +147,8 @@ impl DrainPlanner {
             self.in_progress = self.in_progress.saturating_add(1);
         }
         if let Some(obstacle) = obstacle {
-            self.skip(format!("the move of {topic}-{} cannot end, because it {obstacle}", partition.index));
+            let name = named("a partition", format_args!("{topic}-{}", partition.index));
+            self.skip(format!("the move of {name} cannot end, because it {obstacle}"));
         }
     }
 
@@ -375,11 +377,11 @@ mod tests {
     #[test]
     fn partition_waits_for_brokers_that_are_down() {
         for (brokers, replicas, want) in [
-            ("1 2x 3 4", &[4, 2][..], "orders-0 has a replica on broker 2, which is down"),
-            ("1 2x 3 4", &[4, 1, 3], "the brokers that may get orders-0 are down"),
-            ("1 2x 3 4 5", &[4, 5, 1], "the brokers that may get orders-0 are down"),
+            ("1 2x 3 4", &[4, 2][..], "a partition (orders-0) has a replica on broker 2, which is down"),
+            ("1 2x 3 4", &[4, 1, 3], "the brokers that may get a partition (orders-0) are down"),
+            ("1 2x 3 4 5", &[4, 5, 1], "the brokers that may get a partition (orders-0) are down"),
             // Broker 3 would put both replicas in rack a.
-            ("1a 2x 3a 4b", &[4, 1], "the brokers that may get orders-0 are down"),
+            ("1a 2x 3a 4b", &[4, 1], "the brokers that may get a partition (orders-0) are down"),
         ] {
             let plan = plan(brokers, &[1, 2, 3], &[replicas], None);
             assert_eq!((moved(&plan), plan.remaining, plan.blocked.as_deref()), (vec![], 1, Some(want)));
@@ -389,12 +391,12 @@ mod tests {
     #[test]
     fn moves_that_cannot_finish_are_skipped_and_named() {
         let lags = "has a replica on broker 1 that is not in sync";
-        let cannot_end = |cause| Some(format!("the move of orders-0 cannot end, because it {cause}"));
+        let cannot_end = |cause| Some(format!("the move of a partition (orders-0) cannot end, because it {cause}"));
         for (target, isr, cause, count) in [
             (None, &[4, 1][..], None, 103),
             (None, &[1], None, 103),
-            (None, &[4], Some(format!("orders-0 {lags}")), 103),
-            (None, &[], Some("orders-0 has no leader to copy from".to_owned()), 103),
+            (None, &[4], Some(format!("a partition (orders-0) {lags}")), 103),
+            (None, &[], Some("a partition (orders-0) has no leader to copy from".to_owned()), 103),
             // A move that still copies counts for the portion.
             (Some(2), &[4, 1], None, 102),
             (Some(2), &[4], cannot_end(lags), 102),
@@ -420,7 +422,7 @@ mod tests {
 
     #[test]
     fn no_target_runs_out_of_space() {
-        let full = "no broker that may get orders-0 reports space for its 10 MiB; 10 % of each disk must stay free";
+        let full = "no broker that may get a partition (orders-0) reports space for its 10 MiB; 10 % of each disk must stay free";
         let moving = OngoingReassignment { replicas: nodes(&[1, 4]), adding: nodes(&[1]), removing: nodes(&[4]) };
         for (mib, ongoing, want, blocked) in [
             ([0, 15, 99], None, vec![1, 2, 2, 2], None),
@@ -437,7 +439,7 @@ mod tests {
 
     #[test]
     fn partition_with_too_many_replicas_blocks_only_at_the_end() {
-        let message = "orders-0 has 3 replicas, and only 2 brokers would remain";
+        let message = "a partition (orders-0) has 3 replicas, and only 2 brokers would remain";
         let both = plan("1 2 4", &[1, 2], &[&[1, 2, 4], &[4]], None);
         assert!(both.is_broker_needed);
         assert_eq!((moved(&both), both.blocked, both.remaining), (vec![vec![2]], None, 2));

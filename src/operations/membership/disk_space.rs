@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::reporting::named;
 use crate::kafka::{BrokerLogDirs, LogDirSpace, NodeId};
 
 /// The space of the brokers that have responded, and the sizes of the partitions that are to be moved.
@@ -44,7 +45,8 @@ impl DiskSpace {
     pub(super) fn describe_shortage(&self, topic: &str, partition: i32) -> String {
         let reserve = format!("{RESERVE_PERCENT} % of each disk must stay free");
         let (mib, cause) = (self.size_of(topic, partition) >> 20, self.failure.as_ref().unwrap_or(&reserve));
-        format!("no broker that may get {topic}-{partition} reports space for its {mib} MiB; {cause}")
+        let name = named("a partition", format_args!("{topic}-{partition}"));
+        format!("no broker that may get {name} reports space for its {mib} MiB; {cause}")
     }
 
     /// For a move that is planned or in progress.

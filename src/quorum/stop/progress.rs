@@ -227,7 +227,7 @@ mod tests {
             let findings = findings(&ends, &ends);
             assert_eq!(suspects(&findings), want);
             assert!(findings.unread.is_empty());
-            assert!(findings.moved.unwrap().starts_with("orders-0 has moved away"));
+            assert!(findings.moved.unwrap().starts_with("a partition (orders-0) has moved away"));
         }
     }
 
@@ -259,7 +259,7 @@ mod tests {
             assert_eq!(suspects(&findings), want);
             assert_eq!(
                 findings.stalls.values().next().unwrap(),
-                "broker 1 does not copy orders-1 from broker 0 (lag 7)"
+                "broker 1 does not copy a partition (orders-1) from broker 0 (lag 7)"
             );
         }
     }

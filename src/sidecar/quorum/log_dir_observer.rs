@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 
 use crate::agent::{BackgroundTask, SnapshotPublisher};
 use crate::base::disk::{SymlinkHandling, device_name};
-use crate::base::reporting::{BoundedText, ReasonText};
+use crate::base::reporting::{BoundedText, ReasonText, named};
 use crate::base::{ClockStep, Reason, disk, steady_now};
 use crate::health::{FreeSpaceHistory, LogDirSnapshot, is_read_only};
 use crate::storage::TopicSizes;
@@ -74,7 +74,7 @@ impl LogDirObserver {
             let (history, logged) = self.histories.entry(log_dir.clone()).or_default();
             let mut condition = history.add(&log_dir, &found, now, ClockStep::until_now());
             if let Some((one, Some(topics))) = condition.as_mut().zip(self.largest_topics.get(&log_dir)) {
-                one.message = BoundedText::new(format_args!("{}; largest topics: {topics}", one.message));
+                one.message = BoundedText::new(format_args!("{}; {}", one.message, named("largest topics", topics)));
             }
             let previous = std::mem::replace(logged, condition.as_ref().map(|one| one.reason.clone()));
             if let Some(one) = condition.as_ref().filter(|one| previous.as_ref() != Some(&one.reason)) {
@@ -154,6 +154,6 @@ mod tests {
         assert!(observer.log_dirs_to_measure().is_empty());
         observer.publish(&publisher, full());
         let conditions = &publisher.latest().conditions;
-        assert!(conditions.iter().any(|one| one.message.as_str().ends_with("largest topics: orders (3 MiB)")));
+        assert!(conditions.iter().any(|one| one.message.as_str().ends_with("largest topics (orders: 3 MiB)")));
     }
 }

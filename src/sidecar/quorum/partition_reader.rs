@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::base::reporting::named;
 use crate::base::{SteadyTime, error_chain};
 use crate::kafka::{
     ConfigResource, ConfigValues, ConnectionError, Endpoint, KafkaConnection, ListedBroker, MIN_INSYNC_REPLICAS,
@@ -78,7 +79,7 @@ pub enum PartitionReadError {
     NoEndpoint,
     #[error("{address} has not applied the metadata before offset {offset}")]
     MetadataOutdated { address: String, offset: i64 },
-    #[error("the response has no valid {MIN_INSYNC_REPLICAS} for topic {0}")]
+    #[error("the response has no valid {MIN_INSYNC_REPLICAS} for {}", named("a topic", .0))]
     MinIsrInvalid(String),
     #[error(transparent)]
     Connection(#[from] ConnectionError),

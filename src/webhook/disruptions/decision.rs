@@ -304,7 +304,14 @@ fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRef
 
 fn refusal_with(disruption: &Disruption, reason: Reason, cause: &str, next_step: &str) -> InjectionRefusal {
     let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
-    InjectionRefusal::new(reason, format!("pod {} {state}: {cause}. {next_step}", disruption.pod))
+    let Disruption { namespace, pod, .. } = disruption;
+    // The webhook is in another pod, so the agent has only counted them.
+    let partitions = if cause.contains(" partition") {
+        format!(" To see the partitions, run `kubectl kraftlet status {pod} -n {namespace} -o json | grep partition`.")
+    } else {
+        String::new()
+    };
+    InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}.{partitions} {next_step}"))
 }
 
 fn force_advice(disruption: &Disruption, accepted: Reason) -> String {

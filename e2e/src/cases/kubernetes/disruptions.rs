@@ -19,6 +19,7 @@ use crate::wait;
 
 const MACHINE: &str = "node1";
 pub(super) const TOPIC: &str = "load-9092";
+const FOR_PARTITIONS: &str = "To see the partitions";
 const GUARD_LABEL: &str = "kraftlet.dev/guard-evictions";
 const GRACE_PERIOD: &str = "settings: {agent: {terminationGracePeriodSeconds: 30}}";
 
@@ -77,7 +78,8 @@ fn drain(kafka: &KafkaPods<'_>) -> Result<()> {
     let mut command = kafka.cluster.node.kubectl(&["drain", MACHINE, "--delete-emptydir-data", selector]);
     let process = ChildProcess::start("kubectl drain", &mut command, &log)?;
     kafka.context.eventually("kubectl drain is refused again and again, with the partitions", || {
-        let refusals = text().lines().filter(|line| line.contains("events-0 cannot") && line.contains(TOPIC)).count();
+        let refusals =
+            text().lines().filter(|line| line.contains("events-0 cannot") && line.contains(FOR_PARTITIONS)).count();
         wait::holds(refusals >= DRAIN_REFUSALS, text)
     })?;
     one_failed_call(kafka)?;
@@ -120,7 +122,11 @@ fn one_failed_call(kafka: &KafkaPods<'_>) -> Result<()> {
     failed?;
     process?.wait()?;
     let text = fs::read_to_string(&log)?;
-    kafka.context.verify_observed("the webhook refuses the eviction after a failed call", text.contains(TOPIC), &text)
+    kafka.context.verify_observed(
+        "the webhook refuses the eviction after a failed call",
+        text.contains(FOR_PARTITIONS),
+        &text,
+    )
 }
 
 /// Kafka's container of events-0 gets an image without Kafka. The update begins with events-2, which is then needed.
@@ -172,7 +178,7 @@ fn without_settings_or_signer(kafka: &KafkaPods<'_>) -> Result<()> {
 
 fn single_replica(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.run_tool("events-2", "topics", "--create --topic single --replica-assignment 1")?;
-    let warning = "PartitionsNotReplicated: 1 partition (single-0)";
+    let warning = "PartitionsNotReplicated: 1 partition: the only replica";
     kafka.context.eventually("the eviction of the only replica is admitted with a warning", || {
         let admitted = try_eviction(kafka, "events-1")?.require_success("the eviction")?;
         wait::holds(admitted.stderr.contains(warning), || admitted.output())
@@ -234,7 +240,7 @@ fn rolling_update(kafka: &KafkaPods<'_>) -> Result<()> {
     };
     kafka.context.eventually("the controllers' shared user is refused too", || {
         let refused = delete("/events-1")?.output();
-        wait::holds(refused.contains(TOPIC), || refused)
+        wait::holds(refused.contains(FOR_PARTITIONS), || refused)
     })?;
     let deleted = delete("")?.require_success("kubectl delete");
     kafka.context.verify_that("that user may delete all pods, as for the removal of a namespace", deleted)?;
@@ -300,7 +306,17 @@ fn expect_lagging_but_ready(kafka: &KafkaPods<'_>, old_uid: &str) -> Result<()> 
         wait::holds(kafka.uid("events-2")? != old_uid, || "it still has the same uid".to_owned())
     })?;
     kafka.expect_ready()?;
-    expect_refused(kafka, "events-1", TOPIC)
+    expect_refused_for_topic(kafka, "events-1")
+}
+
+/// The refusal only counts the partitions. The command that it names shows them.
+pub(super) fn expect_refused_for_topic(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
+    let command = format!("kubectl kraftlet status {pod} -n {} -o json", kafka.namespace);
+    expect_refused(kafka, pod, &format!("{FOR_PARTITIONS}, run `{command}"))?;
+    kafka.context.eventually("that command names the topic", || {
+        let printed = kafka.run_plugin(&["status", pod, "-o", "json"])?.stdout;
+        wait::holds(printed.lines().any(|line| line.contains("partition") && line.contains(TOPIC)), || printed.clone())
+    })
 }
 
 pub(super) fn expect_refused(kafka: &KafkaPods<'_>, pod: &str, cause: &str) -> Result<()> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cases::kubernetes::disruptions::{TOPIC, expect_refused, try_eviction};
+use crate::cases::kubernetes::disruptions::{expect_refused_for_topic, try_eviction};
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::chart::{ANONYMOUS_CLIENTS, DEDICATED, SHORT_LEAVES};
 use crate::kubernetes::kafka::KafkaPods;
@@ -176,7 +176,7 @@ fn evictions(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.context.verify_that("a broker of a healthy cluster is evicted", drained)?;
     let next = try_eviction(kafka, BROKER)?;
     kafka.context.verify_observed("the next eviction is refused at once", !next.status.success(), next.output())?;
-    expect_refused(kafka, BROKER, TOPIC)?;
+    expect_refused_for_topic(kafka, BROKER)?;
     kafka.cluster.kubectl(&["uncordon", &machine])?;
     kafka.expect_replaced(EVICTED, &before)?;
     kafka.context.eventually("that eviction is admitted when the first broker is in sync again", || {
