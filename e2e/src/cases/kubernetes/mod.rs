@@ -27,6 +27,7 @@ mod silence;
 pub(super) mod journey;
 mod kafka_upgrade;
 mod kubeconfigs;
+mod leaked_ca;
 mod life;
 mod machines;
 mod mounts;
@@ -162,6 +163,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "ca-changes/vault", vault::PODS, company_ca::from_vault)
             .needs([GO, Prerequisite::Conda(vault::VAULT)])
             .needs_programs(&[apt::PIP]),
+        case(USUAL, "leaked-ca", COMBINED_PODS, leaked_ca::run),
         case(USUAL, "after-rotation/combined", COMBINED_PODS, after_rotation::combined),
         case(USUAL, "after-rotation/dedicated", signer::PODS, after_rotation::dedicated),
         case(REAL_DELAYS, "ca-changes/signer", COMBINED_PODS, ca_changes::of_signer).needs([GO]),
