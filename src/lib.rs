@@ -146,7 +146,7 @@
 //!    annotations, and `src/webhook/settings_reader.rs` the ConfigMap that they name.
 //! 2. [`inject::plan_pod`] leads to `manage` in `src/inject/plan.rs`, which checks the pod against the settings. It then
 //!    adds the volumes, Kafka's command, probe and preStop hook, and the agent's two containers.
-//! 3. If the settings have no `clusterId`, `src/webhook/identities.rs` records the ids of the cluster.
+//! 3. `src/webhook/identities.rs` records the ids of the cluster, and whether it has formed.
 //! 4. [`inject::render_review`] returns these changes as a JSON patch, or the refusal.
 //!
 //! # From a pod's name to a formatted disk
@@ -157,7 +157,8 @@
 //!    the pool of its StatefulSet. The pool has the roles, and gives the node id for the ordinal.
 //!    [`cluster::node_properties()`] builds and checks the lines of `server.properties`.
 //! 2. `check_unlocked` refuses a disk that Kafka holds. After the recovery of a quorum, `NodeRecovery::prepare` may move
-//!    the metadata log aside. Then `InitPlanner::plan` in `src/init/plan.rs` observes the log directories, and gets the certificates.
+//!    the metadata log aside. Then `InitPlanner::plan` in `src/init/plan.rs` observes the log directories,
+//!    refuses records in a cluster that is not marked as formed (`src/init/formed_mark.rs`), and gets the certificates.
 //! 3. `plan` in `src/init/storage.rs` queries the other nodes if a disk is empty. [`storage::plan_storage`] then decides for
 //!    each directory: keep it, format it, skip a broken disk, or refuse. `check_broker_disk` and `check_outdated_disk` can
 //!    still refuse that plan.

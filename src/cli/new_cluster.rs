@@ -257,7 +257,7 @@ fn settings(
     let mut text = format!(
         "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: {name}\nclusterId: {cluster_id}\n\
          kafkaVersion: {kafka_version}\n\
-         formed: false # set to true once the cluster runs: then an empty disk is formatted only if that is safe\n"
+         formed: false # without kraftlet's webhook, set to true once the cluster runs\n"
     );
     if let Some(voters) = dynamic_voters {
         text.push_str("quorum:\n  type: dynamic\n  initialControllers: # used only when the cluster is formed\n");

@@ -1,7 +1,7 @@
-//! The identity of a cluster whose settings have no `clusterId`: its random ids, and whether it has formed.
+//! The webhook's record of a cluster in kraftlet's state: its ids, and whether it has formed.
 //!
-//! A chart must render the same text each time, so it can contain neither. The webhook creates this record before the
-//! first pod, and stores it in kraftlet's state.
+//! A chart must render the same text each time, so it can contain neither. For settings without a `clusterId`, the webhook
+//! makes random ids before the first pod. Other settings only need the record so that no person has to set `formed`.
 
 use std::collections::BTreeMap;
 
@@ -88,10 +88,18 @@ mod tests {
     }
 
     #[test]
-    fn settings_with_an_id_ignore_the_record() {
-        let own = cluster(1, "clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw");
-        let own = own.with_identity(ClusterIdentity::of_formed_cluster(new_identity().cluster_id)).unwrap();
-        assert_eq!((own.required_id().unwrap().as_str(), own.formed), ("Xk3vXo2uTwq9ZQbn0eM1Jw", false));
+    fn settings_with_an_id_take_formed_from_its_record() {
+        const ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
+        let unformed = ClusterIdentity::of_new_cluster(ID.parse().unwrap(), BTreeMap::new());
+        for (more, record, want) in [
+            ("", ClusterIdentity::of_formed_cluster(ID.parse().unwrap()), true),
+            ("", ClusterIdentity::of_formed_cluster(new_identity().cluster_id), false),
+            ("", unformed.clone(), false),
+            ("formed: true", unformed, true),
+        ] {
+            let own = cluster(1, &format!("clusterId: {ID}\n{more}")).with_identity(record.clone()).unwrap();
+            assert_eq!((own.required_id().unwrap().as_str(), own.formed), (ID, want), "{more} {record:?}");
+        }
     }
 
     #[test]

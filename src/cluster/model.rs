@@ -29,7 +29,9 @@ pub struct Cluster {
     pub name: String,
     /// `None` if the settings have none, until [`Self::with_identity`] adds that of the record.
     pub cluster_id: Option<ClusterId>,
-    /// The record from which `cluster_id`, `formed` and the initial voters are, if they are not from the settings.
+    /// Whether `cluster_id` and the initial voters are from the settings, and not from the record.
+    pub has_own_id: bool,
+    /// The webhook's record of this cluster.
     pub identity: Option<ClusterIdentity>,
     pub kafka_version: KafkaVersion,
     /// The metadata version of a new cluster.
@@ -52,7 +54,7 @@ pub struct Cluster {
     pub cluster_domain: String,
     /// The Service of the ready brokers.
     pub bootstrap_service: Option<String>,
-    /// Whether the quorum has had a leader.
+    /// Whether the quorum has had a leader, according to the settings or the record.
     pub formed: bool,
     pub format_empty_disk_of: Vec<String>,
     pub membership: MembershipSettings,
@@ -114,9 +116,14 @@ impl Templates {
 }
 
 impl Cluster {
-    /// The cluster with the values of its record. Settings with a `clusterId` use no record.
+    /// The cluster with the values of its record. Settings with a `clusterId` only take `formed`, and only from a record
+    /// with that id: another id under the same name is another cluster.
     pub fn with_identity(mut self, identity: ClusterIdentity) -> Result<Self, ReportedError> {
-        if self.cluster_id.is_some() {
+        if let Some(own_id) = &self.cluster_id {
+            if *own_id == identity.cluster_id {
+                self.formed |= identity.formed;
+                self.identity = Some(identity);
+            }
             return Ok(self);
         }
         if self.quorum != QuorumVoters::Static && !identity.formed {
@@ -139,12 +146,19 @@ impl Cluster {
         Ok(self)
     }
 
+    /// Whether a node with an empty disk would take this cluster for a new one, and so could erase the other replicas.
+    /// Without a `clusterId` the webhook admits no pod before it has updated the record.
+    pub fn lacks_formed_mark(&self) -> bool {
+        self.has_own_id && !self.formed && !self.is_single_node()
+    }
+
+    pub fn is_single_node(&self) -> bool {
+        self.pools.iter().map(|pool| pool.ordinals().len()).sum::<usize>() == 1
+    }
+
     /// How a cluster without a `clusterId` starts anew. Its record outlasts an uninstallation.
     pub(crate) fn reinstallation_advice(&self) -> String {
-        format!(
-            "uninstall it, run kubectl kraftlet remove {} --confirm in its namespace, and install it again",
-            self.name
-        )
+        format!("uninstall it, run kubectl kraftlet remove {} in its namespace, and install it again", self.name)
     }
 
     /// The id of the settings, or that of [`Self::with_identity`].

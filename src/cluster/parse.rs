@@ -263,7 +263,10 @@ mod tests {
         let quorum = "quorum:\n  type: dynamic\n  initialControllers:\n  - {nodeId: 0, directoryId: JEXY6aqzQY-32P5TStzaFg}\n  \
                       - {nodeId: 7, directoryId: JEXY6aqzQY-32P5TStzaFg}\n  - {nodeId: 0, directoryId: AAAAAAAAAAAAAAAAAAAAAA}\n";
         let found = findings(&format!("{HEAD}{POOL}{quorum}"));
-        assert!(found.iter().any(|one| one == "12:6 no controller of any pool has node id 7"), "{found:#?}");
+        assert!(
+            found.iter().any(|one| one.starts_with("12:6 no controller of any pool has node id 7; if")),
+            "{found:#?}"
+        );
         assert!(found.iter().any(|one| one.starts_with("13:17 ")), "{found:#?}");
         let formed = findings(&format!("{HEAD}{POOL}{quorum}formed: true\n"));
         assert!(!formed.iter().any(|one| one.contains("node id 7")), "a removed controller: {formed:#?}");

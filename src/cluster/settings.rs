@@ -32,7 +32,7 @@ pub(crate) struct ClusterSettings {
     /// The name of the cluster. It is in the nodes' certificates, and is the default name of the headless Service.
     pub name: String,
     /// The cluster id, for example from `kraftlet cluster-id`. The id of an existing cluster cannot be changed.
-    /// Without it, the webhook makes the ids of a new cluster and records when it has formed, in kraftlet's state.
+    /// Without it, the webhook makes the ids of a new cluster, and stores them in kraftlet's state.
     #[serde(default)]
     pub cluster_id: Option<String>,
     /// The Kafka release that runs, for example 4.4.0.
@@ -41,6 +41,7 @@ pub(crate) struct ClusterSettings {
     #[serde(default)]
     pub metadata_version: Option<String>,
     /// Whether the cluster has run. If so, an empty disk is only formatted if that erases no metadata or other replica.
+    /// The webhook records this by itself.
     #[serde(default)]
     pub formed: bool,
     /// How nodes find the voters of the controller quorum.

@@ -43,6 +43,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
     let findings = validator.findings;
     match (versions, templates) {
         (Some((kafka_version, metadata_version)), Some(templates)) if findings.is_empty() => Ok(Cluster {
+            has_own_id: cluster_id.is_some(),
             cluster_id,
             identity: None,
             kafka_version,
@@ -243,7 +244,9 @@ impl SettingsValidator<'_> {
             let Some(&node_id) = controllers.iter().find(|id| u32::try_from(id.get()) == Ok(one.node_id)) else {
                 // Once the cluster has formed the list has no use, and may name controllers that were removed.
                 if !self.settings.formed {
-                    self.add_finding(&node_id_path, format!("no controller of any pool has node id {}", one.node_id));
+                    let want = "if the cluster has run, want `formed: true`";
+                    let message = format!("no controller of any pool has node id {}; {want}", one.node_id);
+                    self.add_finding(&node_id_path, message);
                 }
                 continue;
             };

@@ -35,8 +35,8 @@ impl ClusterObservation<'_> {
 
         self.check_quorum(&nodes.all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
-        if let Some(local) = self.node_files.first() {
-            report.all.extend(formation::evaluate(local.required_storage.formation, &self.agents, now));
+        if self.node_files.first().is_some_and(|local| local.inputs.cluster.lacks_formed_mark()) {
+            report.all.extend(formation::check_unmarked_cluster(&agents::snapshots(&self.agents)));
         }
 
         explanation::explain(&mut report, &self.agents, None, now);

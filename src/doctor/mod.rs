@@ -27,6 +27,7 @@ pub use checks::comparison::{
 };
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
 pub use checks::events::quote_pod_warnings;
+pub use checks::formation::check_unmarked_cluster;
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
     check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::base::Reason;
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, open_enum};
 use crate::deprecated::STATUS_KEYS;
 use crate::health::snapshot::{Snapshot, StatusApiVersion};
 use crate::health::status_document::{DocumentError, from_json_bytes};
 use crate::kafka::{ClusterId, NodeId};
 use crate::pki::Fingerprint;
-use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation, VitalSigns};
+use crate::quorum::{BrokerEvaluation, PeerLink, PeerShutdownPhase, QuorumEvaluation, QuorumState, VitalSigns};
 
 /// What an agent needs from a peer before its own node stops.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,11 +63,14 @@ pub struct PeerAnchor {
     pub fingerprint: Fingerprint,
 }
 
-/// What the webhook needs to record that a cluster has formed.
+/// What an agent has observed of the formation of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FormationReport {
     pub cluster_id: ClusterId,
+    /// Whether it has ever observed a leader.
     pub has_leader: bool,
+    /// Also true if the agent has started without a leader, and its disk or its settings show that there was one.
+    pub has_formed: bool,
 }
 
 #[derive(Deserialize)]
@@ -85,6 +88,8 @@ struct ClusterIdField {
 #[derive(Deserialize)]
 struct LeaderField {
     leader: Option<NodeId>,
+    #[serde(default, with = "open_enum")]
+    state: QuorumState,
 }
 
 #[derive(Deserialize)]
@@ -202,10 +207,10 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
     let FormationFields { node, quorum } = from_json_bytes(bytes, &[])?;
-    Ok(FormationReport {
-        cluster_id: node.cluster_id,
-        has_leader: quorum.is_some_and(|quorum| quorum.leader.is_some()),
-    })
+    let has_leader = quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
+    let has_lost_leader =
+        quorum.is_some_and(|quorum| matches!(quorum.state, QuorumState::MajorityLost | QuorumState::Leaderless));
+    Ok(FormationReport { cluster_id: node.cluster_id, has_leader, has_formed: has_leader || has_lost_leader })
 }
 
 /// Accepts every JSON object that has the key `stop`.

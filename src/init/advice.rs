@@ -5,7 +5,6 @@ use serde_json::json;
 use crate::base::reporting::ShellQuoted;
 use crate::base::{Reason, Severity};
 use crate::cluster::ClusterIdentity;
-use crate::init::storage::has_records;
 use crate::kafka::{ClusterId, MetaProperties};
 use crate::kubernetes::CLUSTER_ANNOTATION;
 use crate::node::NodeInputs;
@@ -49,16 +48,24 @@ impl RefusedStart<'_> {
                 self.inputs.node.pod,
                 self.namespace_flag()
             )],
-            Reason::EmptyDiskOtherControllersMissing
-            | Reason::EmptyDiskLeaderMissing
-            | Reason::EmptyDiskPartitionsUnknown => self.for_empty_disk(),
+            Reason::EmptyDiskOtherControllersMissing => Vec::from_iter(self.for_deleted_disks()),
+            Reason::EmptyDiskLeaderMissing | Reason::EmptyDiskPartitionsUnknown => {
+                let others = "start the other nodes; if their disks are lost too, see docs/how-to/lost-quorum.md";
+                [Some(others.to_owned()), self.for_ordered_start(), self.for_deleted_disks()]
+                    .into_iter()
+                    .flatten()
+                    .collect()
+            }
+            Reason::EmptyDiskVotersBehind | Reason::EmptyDiskPartitionsAtRisk => {
+                Vec::from_iter(self.for_ordered_start())
+            }
             _ => Vec::new(),
         }
     }
 
     fn for_foreign_disk(&self) -> Vec<String> {
         let cluster = &self.inputs.cluster;
-        if cluster.identity.is_none() {
+        if cluster.has_own_id {
             let mut advice = Vec::new();
             if !cluster.formed {
                 advice = self.for_former_cluster();
@@ -69,7 +76,7 @@ impl RefusedStart<'_> {
             return advice;
         }
         let mut advice = Vec::new();
-        if has_records(self.found)
+        if self.found.has_records()
             && let Some(cluster_id) = self.foreign_id()
         {
             let identity = json!(ClusterIdentity::of_formed_cluster(cluster_id)).to_string();
@@ -109,7 +116,7 @@ impl RefusedStart<'_> {
     /// A disk that was formatted for a newer release than the image has, and on which Kafka has never started.
     fn for_unused_disk(&self) -> Vec<String> {
         let is_all_read = self.found.dirs.iter().all(|dir| dir.contents().is_some());
-        if self.formation != ClusterFormation::NeverFormed || !is_all_read || has_records(self.found) {
+        if self.formation != ClusterFormation::NeverFormed || !is_all_read || self.found.has_records() {
             return Vec::new();
         }
         vec![format!(
@@ -129,16 +136,33 @@ impl RefusedStart<'_> {
         ]
     }
 
-    fn for_empty_disk(&self) -> Vec<String> {
+    /// `init` cannot see the policy of its StatefulSet, which is immutable.
+    fn for_ordered_start(&self) -> Option<String> {
+        let node = &self.inputs.node;
+        let is_last = node.pool.pods().last().is_none_or(|last| last.ordinal() <= node.pod.ordinal());
+        (!is_last).then(|| {
+            format!(
+                "if podManagementPolicy OrderedReady keeps the later pods from starting, run kubectl delete statefulset \
+                 {}{} --cascade=orphan, which keeps pods and disks, and apply it again with podManagementPolicy Parallel",
+                node.pool.stateful_set,
+                self.namespace_flag()
+            )
+        })
+    }
+
+    /// With a new id, `init` refuses each disk that still has records.
+    fn for_deleted_disks(&self) -> Option<String> {
         let cluster = &self.inputs.cluster;
-        if !cluster.formed {
-            return Vec::new();
-        }
-        let remedy = match cluster.identity {
-            Some(_) => self.steps_to_start_anew(),
-            None => "set `formed: false`".to_owned(),
+        let remedy = if cluster.has_own_id {
+            "delete the ConfigMap of the settings, and create it again with `formed: false` and a new `clusterId` from \
+             `kraftlet cluster-id`"
+                .to_owned()
+        } else {
+            self.steps_to_start_anew()
         };
-        vec![format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}")]
+        cluster
+            .formed
+            .then(|| format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}"))
     }
 
     fn foreign_id(&self) -> Option<ClusterId> {

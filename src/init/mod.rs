@@ -7,6 +7,7 @@ mod broker_queries;
 mod outdated_disk;
 mod scram_users;
 mod storage;
+mod formed_mark;
 mod advice;
 mod explain;
 mod jmx_exporter;

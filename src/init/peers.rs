@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::agent_api::AgentTarget;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{ClusterNode, Listener};
-use crate::kafka::{ConnectionError, Endpoint, EndpointTls, KafkaConnection, NodeId, SaslLogin};
+use crate::kafka::{ClusterId, ConnectionError, Endpoint, EndpointTls, KafkaConnection, NodeId, SaslLogin};
 use crate::node::{CheckedCertificate, NodeInputs, other_controllers, tls_client};
 use crate::pki::TlsClient;
 use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, Holders, QuorumQueryError, QuorumQueryResponse};
-use crate::{cluster, program};
+use crate::{agent_api, cluster, program};
 
 /// What this node presents and trusts when it queries others.
 pub(crate) enum PeerTls {
@@ -29,6 +30,9 @@ pub(crate) enum PeerTls {
 pub(crate) struct Peers {
     pub controllers: Vec<Peer>,
     pub brokers: Vec<Peer>,
+    /// The read ports of the agents of the controllers and of some brokers.
+    agents: Vec<(NodeId, AgentTarget)>,
+    cluster_id: ClusterId,
 }
 
 /// A listener of another node.
@@ -68,11 +72,31 @@ impl Peers {
         let broker_client = certificate.map(|certificate| tls_client(&certificate.bundle)).transpose()?;
         let broker_tls = broker_client.map(Box::new).map(PeerTls::Client);
         let brokers = endpoints(inputs, &other_brokers(inputs), listener, broker_tls.as_ref().unwrap_or(tls))?;
-        Ok(Self { controllers, brokers })
+        Ok(Self { controllers, brokers, agents: other_agents(inputs)?, cluster_id: inputs.cluster_id.clone() })
     }
 
-    /// Whether the other nodes show that the cluster has formed. A node keeps its metadata when the leader is lost.
+    /// Whether the other nodes show that the cluster has formed.
     pub(crate) async fn formation(&self) -> ClusterFormation {
+        match tokio::join!(self.formation_by_kafka(), self.agent_of_formed_cluster()) {
+            (ClusterFormation::NeverFormed, Some(node_id)) => ClusterFormation::AgentReports(node_id),
+            (formation, _) => formation,
+        }
+    }
+
+    /// An agent keeps running if only Kafka crashes, and that Kafka restarts without `init`. The response is not
+    /// authenticated, because it only makes this node wait.
+    async fn agent_of_formed_cluster(&self) -> Option<NodeId> {
+        let deadline = Instant::now() + CONNECT_TIMEOUT;
+        let queries = self.agents.iter().cloned().map(|(node_id, agent)| async move {
+            Some((node_id, agent_api::fetch_formation(&agent, deadline).await.ok()?))
+        });
+        let mut reports = program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter().flatten();
+        let found = reports.find(|(_, report)| report.has_formed && report.cluster_id == self.cluster_id);
+        found.map(|(node_id, _)| node_id)
+    }
+
+    /// A node keeps its metadata when the leader is lost.
+    async fn formation_by_kafka(&self) -> ClusterFormation {
         let queries = self.controllers.iter().chain(&self.brokers).map(|peer| {
             let endpoint = peer.endpoint.clone().ok();
             async move { Some(applied_offset(&endpoint?).await) }
@@ -93,6 +117,16 @@ impl Peers {
         }
         ClusterFormation::NeverFormed
     }
+}
+
+/// As many as can be queried at once, the controllers first.
+fn other_agents(inputs: &NodeInputs) -> Result<Vec<(NodeId, AgentTarget)>, CommandError> {
+    let dedicated_brokers = other_brokers(inputs).into_iter().filter(|peer| !peer.pool.roles.is_controller());
+    let mut agents = Vec::new();
+    for peer in other_controllers(inputs).into_iter().chain(dedicated_brokers).take(MAX_CONCURRENT) {
+        agents.push((peer.node_id, AgentTarget::Direct(agent_api::read_address(&inputs.cluster, &peer)?)));
+    }
+    Ok(agents)
 }
 
 /// Includes the optional brokers of a pool with `maxReplicas`.

@@ -1,7 +1,7 @@
 //! Observes the node, and plans all steps of `init`.
 //!
 //! Planning writes at most: a missing local CA, but only if nothing is refused; the missing copy of a CA's certificate;
-//! the key of a pending request to cert-manager; and notes on what other nodes have reported.
+//! the key of a pending request to cert-manager; and notes for the next attempts in this pod.
 //!
 //! This file does I/O.
 
@@ -14,7 +14,7 @@ use crate::init::certificates::NodeCertificates;
 use crate::init::peers::Peers;
 use crate::init::run_files::FOLDER_MODE;
 use crate::init::scram_users::plan_with_scram_users;
-use crate::init::{jmx_exporter, outdated_disk, run_files, storage};
+use crate::init::{formed_mark, jmx_exporter, outdated_disk, run_files, storage};
 use crate::node;
 use crate::node::{CheckedCertificate, NodeInputs};
 use crate::operations::access;
@@ -47,6 +47,7 @@ struct LogDirs {
 impl InitPlanner<'_> {
     pub(super) fn plan(&self) -> Result<InitPlan, CommandError> {
         let log_dirs = self.observe_log_dirs()?;
+        formed_mark::check(self.inputs, &log_dirs.wanted, &log_dirs.found)?;
         let mut certificates = NodeCertificates::read_existing(self.inputs);
 
         if certificates.needs_requests() {

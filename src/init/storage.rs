@@ -17,7 +17,7 @@ use crate::node::{
 use crate::program::{CommandError, Exit};
 use crate::quorum::LogDirLock;
 use crate::storage::{
-    ClusterFormation, DesiredStorage, LeaderUnknown, MetadataLog, ObservedStorage, QuorumQueryResponse, StoragePlan,
+    ClusterFormation, DesiredStorage, LeaderUnknown, ObservedStorage, QuorumQueryResponse, StoragePlan,
 };
 use crate::{node, program, quorum, storage};
 
@@ -39,7 +39,7 @@ pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
 /// Refuses a retention that falls to Kafka's default. A disk on which Kafka has never run has no records to lose.
 pub(crate) fn check_retention(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
     match node::RetentionNote::check(inputs) {
-        Err(refusal) if has_records(&node::observe_storage(wanted)) => Err(refusal),
+        Err(refusal) if node::observe_storage(wanted).has_records() => Err(refusal),
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -97,7 +97,7 @@ pub(crate) fn plan(
 
     let (mut plan, broker_evidence) = program::both(planned, broker_check)?;
     plan.notes.extend(broker_evidence);
-    if formation == ClusterFormation::NeverFormed && !peers_show_formed && !has_records(found) {
+    if formation == ClusterFormation::NeverFormed && !peers_show_formed && !found.has_records() {
         plan.notes.push(new_cluster_note(inputs));
     }
 
@@ -114,7 +114,7 @@ fn new_cluster_note(inputs: &NodeInputs) -> Finding {
          metadata; the webhook records that when the quorum has a leader"
     } else {
         "the cluster is taken for a new one: the settings have `formed: false`, and no other node has shown \
-         committed metadata; set `formed: true` when it runs"
+         committed metadata; without the webhook, set `formed: true` when it runs"
     };
     Finding::note(Reason::ClusterNotMarkedFormed, message)
 }
@@ -141,14 +141,6 @@ fn query_cluster(
     Ok((if storage::has_leader(&responses) { wanted.formation } else { formation }, responses))
 }
 
-/// Whether an intact directory of this node has partitions or metadata records, which only a formed cluster writes.
-pub(crate) fn has_records(found: &ObservedStorage) -> bool {
-    found.dirs.iter().filter_map(|dir| dir.contents()).any(|contents| {
-        !contents.partitions.is_empty()
-            || matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. })
-    })
-}
-
 /// Refuses an empty log directory that could erase other replicas. Otherwise returns the evidence, if any is needed.
 fn check_broker_disk(
     inputs: &NodeInputs,
@@ -163,10 +155,10 @@ fn check_broker_disk(
 
     // After the recovery of a static quorum, `wanted.formation` does not show this setting.
     if inputs.cluster.format_empty_disk_of.contains(&inputs.node.pod.to_string()) {
-        let message = format!("{subject}, and is formatted without a check of its partitions, as the settings accept");
+        let message = format!("{subject}, and is used without a check of its partitions, as the settings accept");
         return Ok(Some(Finding::note(Reason::EmptyDiskLossAccepted, message)));
     }
-    if wanted.formation == ClusterFormation::NeverFormed && !has_records(found) && !storage::has_leader(responses) {
+    if wanted.formation == ClusterFormation::NeverFormed && !found.has_records() && !storage::has_leader(responses) {
         return Ok(None);
     }
 
@@ -186,7 +178,7 @@ fn check_broker_disk(
 
     match storage::evaluate_broker_disk(&observation) {
         Ok(evidence) => {
-            let message = format!("{subject}, and may be formatted: {evidence}");
+            let message = format!("{subject}, and Kafka may start with it: {evidence}");
             Ok(Some(Finding::note(Reason::EmptyDiskVerified, message)))
         }
         Err(refusal) => Err(CommandError::from(refusal.context(subject))),

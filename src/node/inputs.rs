@@ -305,14 +305,14 @@ pub(super) fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, Comm
     Ok(decoded.unwrap_or(bytes))
 }
 
-/// The settings, with the mounted identity if they need one.
+/// The settings, with the mounted record of the cluster.
 fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
     with_mounted_identity(path, parse_settings_or_manifests(path, bytes)?)
 }
 
 fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, CommandError> {
     let file = state::identity_file(path);
-    if cluster.cluster_id.is_some() || !file.exists() {
+    if cluster.formed || !file.exists() {
         return Ok(cluster);
     }
     let identity = cluster::read_file(&file).and_then(|bytes| ClusterIdentity::decode(&bytes));

@@ -16,6 +16,9 @@ pub const LEADER_SEEN_FILE: &str = "leader-seen";
 /// start, the first one is no longer the leader.
 pub const UNREGISTERED_FILE: &str = "broker-unregistered";
 
+/// A note that this pod was refused because its cluster was not marked as formed.
+pub const UNMARKED_FILE: &str = "not-marked-formed";
+
 pub const NOTE_MODE: u32 = 0o644;
 
 /// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster, and the

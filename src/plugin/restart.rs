@@ -28,8 +28,8 @@ use crate::plugin::decisions::restart_order::ObservedPod;
 use crate::program::{CommandError, Exit};
 use crate::quorum::StopDecision;
 use crate::session::{
-    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, PodSelectionArgs, RESPONSE_TIMEOUT, StepError,
-    with_cluster,
+    ClusterArgs, ClusterSession, CommandAccess, CommandProgress, PodSelectionArgs, RESPONSE_TIMEOUT, SettingsConfigMap,
+    StepError, check_formed_mark, with_cluster,
 };
 use crate::webhook::outage_warnings;
 use crate::workloads::ClusterPod;
@@ -119,6 +119,12 @@ enum StopRefusal {
 
 impl RollingRestart<'_> {
     async fn restart(&mut self) -> Result<(), CommandError> {
+        // Attached pods have no settings, and the check of each pod reports those that are missing.
+        if let Some(pod) = self.session.pods.first()
+            && let Ok(settings) = SettingsConfigMap::read(&self.session, pod).await
+        {
+            check_formed_mark(&self.session.api, &settings.cluster).await?;
+        }
         self.wait_for_all_pods().await?;
         let (mut remaining, skipped) = self.remaining().await?;
         for line in skipped {

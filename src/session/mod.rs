@@ -28,5 +28,5 @@ pub(crate) use pod_selection::PodSelectionArgs;
 pub(crate) use progress::{CommandProgress, StepError};
 pub(crate) use proxy::KubeconfigArgs;
 pub(crate) use published_trust::{ca_place, published_data};
-pub(crate) use settings::SettingsConfigMap;
+pub(crate) use settings::{SettingsConfigMap, check_formed_mark};
 pub(crate) use stateful_sets::sets_of_cluster;

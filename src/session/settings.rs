@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::base::{HasReason, Reason};
 use crate::cluster::Cluster;
-use crate::kubernetes::{ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, CLUSTER_ANNOTATION, SETTINGS_KEY};
 use crate::program::{CommandError, Exit};
 use crate::session::cluster_session::{ClusterSession, CommandAccess, ConfigMap};
 use crate::session::field_owners::FieldOwners;
@@ -52,4 +52,14 @@ impl SettingsConfigMap {
         owners.restore(&session.api, &path).await;
         Ok(())
     }
+}
+
+/// Refuses to stop pods that `init` would not start again, because their cluster is not marked as formed.
+pub(crate) async fn check_formed_mark(api: &ApiClient, cluster: &Cluster) -> Result<(), CommandError> {
+    if !state::lacks_formed_mark(api, cluster).await? {
+        return Ok(());
+    }
+    let message = "neither the settings nor the webhook's record mark the cluster as formed, so its pods could not start \
+                   again; if it has had a leader, set `formed: true` in the settings";
+    Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message))
 }

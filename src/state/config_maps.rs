@@ -165,15 +165,20 @@ pub async fn read_identity(api: &ApiClient, cluster: &str) -> Result<Option<Clus
     place.read().await?.map(decode).transpose()
 }
 
-/// The cluster with its record, if the settings have no `clusterId` and the record exists.
+/// The cluster with its record, if that exists. Settings with `formed: true` have all that it could add.
 pub async fn with_stored_identity(api: &ApiClient, cluster: Cluster) -> Result<Cluster, ReportedError> {
-    if cluster.cluster_id.is_some() {
+    if cluster.formed {
         return Ok(cluster);
     }
     match read_identity(api, &cluster.name).await? {
         Some(identity) => cluster.with_identity(identity),
         None => Ok(cluster),
     }
+}
+
+/// [`Cluster::lacks_formed_mark`] with the stored record.
+pub async fn lacks_formed_mark(api: &ApiClient, cluster: &Cluster) -> Result<bool, ReportedError> {
+    Ok(cluster.lacks_formed_mark() && with_stored_identity(api, cluster.clone()).await?.lacks_formed_mark())
 }
 
 async fn find(api: &ApiClient, name: &str) -> ApiResult<Option<StoredConfigMap>> {

@@ -1,5 +1,5 @@
 //! What kraftlet records about a cluster: its revoked certificates, the record of a recovery, the ends of its metadata
-//! logs, and its identity if the settings have no `clusterId`. The CAs are apart from these, in Secrets: [`ca`].
+//! logs, and its identity. The CAs are apart from these, in Secrets: [`ca`].
 //!
 //! Deployment tools delete, rename, replace and roll back the objects of their manifests. So these records are in the
 //! ConfigMap `kraftlet-state`, which no manifest contains, with one key for each cluster and record. The pods mount
@@ -43,7 +43,9 @@ pub use ca::status::{CaSuccession, PublishedCa, PublishedCaStatus};
 pub use ca::steps::after_step;
 pub(crate) use ca::trial::{CaDefect, step_after_trial, try_ca, try_stored_next};
 pub(crate) use ca::truststore::client_truststore;
-pub use config_maps::{RecordPlace, StoredSettings, copy_from_settings, read_identity, with_stored_identity};
+pub use config_maps::{
+    RecordPlace, StoredSettings, copy_from_settings, lacks_formed_mark, read_identity, with_stored_identity,
+};
 pub use log_ends::{LOG_ENDS_KEY, LogEnds, MAX_LOG_ENDS_BYTES};
 pub use records::{
     ConfigMapData, STATE_CONFIG_MAP, StateRecord, command_to_accept_disks, identity_file, identity_key, log_ends_file,

@@ -103,9 +103,12 @@ pub fn identity_key(cluster: &str) -> String {
 }
 
 /// The steps after which a cluster with a recorded identity starts as a new one. An uninstallation keeps that record.
+/// The command only lists the disks and the CA, because they may be needed after all.
 pub fn steps_to_start_anew(namespace: Option<&str>, cluster: &str) -> String {
     let flag = namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
-    format!("uninstall it, run `kubectl kraftlet remove {cluster}{flag} --confirm`, and install it again")
+    format!(
+        "uninstall it, see what `kubectl kraftlet remove {cluster}{flag}` would delete, and install it again after that"
+    )
 }
 
 /// Where a pod with this settings file has that record.

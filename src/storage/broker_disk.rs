@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::Reason;
 use crate::kafka::{NodeId, TopicPartitionInfo};
-use crate::storage::desired::DesiredStorage;
+use crate::storage::desired::{ClusterFormation, DesiredStorage};
 use crate::storage::observed::{LogDirState, NameSummary, ObservedFile, ObservedLogDir, ObservedStorage};
 use crate::storage::refusal::StorageRefusal;
 
@@ -57,14 +57,13 @@ pub struct PartitionsUnknown(pub String);
 #[error("no controller reports a leader: {0}")]
 pub struct LeaderUnknown(pub String);
 
-const ACCEPT_LOSS: &str =
-    "to accept that all replicas of a partition may be erased, add the pod to storage.formatEmptyDiskOf";
-
-/// The directories for partitions that would be formatted.
+/// The directories for partitions that would be formatted. In a cluster that has formed, also those of a node without any
+/// record: it may have been formatted while all others were down, and the cluster was taken for a new one.
 pub fn empty_log_dirs<'a>(observed: &'a ObservedStorage, desired: &DesiredStorage) -> Vec<&'a ObservedLogDir> {
+    let is_unused = desired.formation != ClusterFormation::NeverFormed && !observed.has_records();
     let is_empty = |dir: &ObservedLogDir| {
         matches!(dir.state, LogDirState::Missing { .. })
-            || dir.contents().is_some_and(|contents| contents.meta_properties == ObservedFile::Absent)
+            || dir.contents().is_some_and(|contents| is_unused || contents.meta_properties == ObservedFile::Absent)
     };
     observed.dirs.iter().filter(|dir| desired.is_read_by_log_manager(&dir.path) && is_empty(dir)).collect()
 }
@@ -83,7 +82,7 @@ pub fn evaluate_broker_disk(observation: &BrokerDiskObservation) -> Result<Strin
         (Ok(()), Err(error)) => error.to_string(),
         (Err(no_leader), Err(error)) => format!("{no_leader}; {error}"),
     };
-    let message = format!("the leaders of its partitions are unknown ({cause}); start the other nodes; {ACCEPT_LOSS}");
+    let message = format!("the leaders of its partitions are unknown ({cause}); start the other nodes");
     Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsUnknown, message))
 }
 
@@ -147,7 +146,7 @@ impl LostReplicas {
         let advice = "; start the other brokers, and if all run, elect one of them with /run/kraftlet/kafka \
                       leader-election --election-type unclean";
         if let Some(risks) = self.risks(advice) {
-            let message = format!("Kafka could elect its empty replicas: {risks}; {ACCEPT_LOSS}");
+            let message = format!("Kafka could elect its empty replicas: {risks}");
             return Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsAtRisk, message));
         }
         let count: usize = self.by_leader.values().map(|names| names.count).sum();

@@ -48,12 +48,14 @@ pub enum ClusterFormation {
     NeverFormed,
     /// The cluster has had a leader, so an empty controller disk means lost data.
     Formed,
-    /// The same, but by a response to an earlier attempt of this pod. The settings have `formed: false`.
+    /// The same, but by a response to an earlier attempt of this pod. The cluster is not marked as formed.
     LeaderSeen,
     /// The same, because this controller has committed metadata. No leader responds.
     ControllerHasMetadata(NodeId),
     /// The same, because this broker serves requests. No leader responds.
     BrokerServes(NodeId),
+    /// The same, because the agent of this node reports it. No Kafka responds.
+    AgentReports(NodeId),
     /// The cluster has formed, and the settings accept for this node that committed records may be lost.
     FormedAndLossAccepted,
 }
@@ -62,7 +64,7 @@ impl ClusterFormation {
     /// Whether only the response of another node shows that the cluster has formed.
     pub fn is_shown_by_peer(self) -> bool {
         match self {
-            Self::LeaderSeen | Self::ControllerHasMetadata(_) | Self::BrokerServes(_) => true,
+            Self::LeaderSeen | Self::ControllerHasMetadata(_) | Self::BrokerServes(_) | Self::AgentReports(_) => true,
             Self::NeverFormed | Self::Formed | Self::FormedAndLossAccepted => false,
         }
     }

@@ -30,8 +30,8 @@
 //! and vote. `LogDirContents::lost_metadata_log` detects this. It ignores the files of a killed Kafka.
 //!
 //! No rule on a single node can detect these cases:
-//! * The settings still have `formed: false`, and no other node has run with a leader since its start. The cluster is
-//!   then taken for a new one. Any leader, controller with committed metadata or serving broker overrides the settings.
+//! * The cluster is not marked as formed, and no other node or agent has run with a leader since its start. It is then
+//!   taken for a new one, and the nodes with records refuse to start beside this one (`src/init/formed_mark.rs`).
 //! * A volume was restored from an old snapshot. That takes a record elsewhere ([`crate::storage::outdated_disk`]).
 //! * A log segment was truncated to zero bytes and not deleted. This looks like the first start of a killed Kafka.
 //! * `quorum-state` was deleted beside an intact log. The voter may vote twice in one epoch; `plan` adds a note.
@@ -68,7 +68,7 @@ pub enum EmptyDiskStart {
     AsObserver,
 }
 
-/// How to override a refusal. This may lose committed records, so it is mentioned and not recommended.
+/// How to override a refusal. This may lose committed records, so it is only mentioned if no other controller has them.
 const ACCEPT_LOSS: &str = "to accept that committed records may be lost, add the pod to storage.formatEmptyDiskOf";
 
 /// Evaluates the responses of the other controllers. None are needed if the empty disk is known to do no harm.
@@ -114,7 +114,7 @@ pub fn evaluate_controller_disk(
             return Ok(EmptyDiskStart::Verified(evidence.to_owned()));
         }
         let message = format!(
-            "{evidence}, but no leader has confirmed that the others hold all its records ({}); {ACCEPT_LOSS}",
+            "{evidence}, but no leader has confirmed that the others hold all its records ({})",
             render_responses(responses)
         );
         return Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderMissing, message));
@@ -133,7 +133,7 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
     }
     let message = format!(
         "{available} other controllers may be running, and {majority} can elect a leader without this node; want that \
-         leader to confirm whether they hold records ({}); {ACCEPT_LOSS}",
+         leader to confirm whether they hold records ({})",
         render_responses(responses)
     );
     Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderPending, message))
@@ -142,7 +142,7 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
 /// The directory id with which the settings list this node as an initial voter, if the leader has this voter and never
 /// had a fetch from it. The others can elect a leader before the disk of this node is formatted for the first time.
 ///
-/// `None` with `formed: true` in the settings: then the disk was lost, and its vote must not be used again.
+/// `None` if the cluster is marked as formed: then the disk was lost, and its vote must not be used again.
 fn unused_vote(desired: &DesiredStorage, info: &QuorumInfo) -> Option<DirectoryId> {
     let Some(InitialVoters::Voters(voters)) = &desired.initial_voters else { return None };
     let own = voters.iter().find(|voter| voter.node_id == desired.node_id)?;
@@ -195,7 +195,7 @@ fn evaluate_formed_cluster(
     }
     let message = format!(
         "{} of the {} other voters hold all records up to {position}; want {}, so that no majority is possible \
-         without these records ({}); {ACCEPT_LOSS}",
+         without these records ({})",
         holders.node_ids.len(),
         info.voters.len().saturating_sub(1),
         holders.needed,
@@ -215,7 +215,7 @@ mod tests {
     use crate::storage::quorum_query::tests::{directory, failure, node, quorum};
 
     fn formed() -> FormationEvidence {
-        FormationEvidence::Formed("the cluster has formed according to the settings".to_owned())
+        FormationEvidence::Formed("the cluster is marked as formed".to_owned())
     }
 
     /// Node 1.
@@ -424,7 +424,7 @@ mod tests {
                 );
                 assert_eq!(
                     refusal.to_string(),
-                    "the cluster has formed according to the settings, and there is no other controller that could \
+                    "the cluster is marked as formed, and there is no other controller that could \
                      hold its records; to accept that committed records may be lost, add the pod to \
                      storage.formatEmptyDiskOf"
                 );
@@ -464,22 +464,19 @@ mod tests {
         for (responses, want) in [
             (
                 vec![],
-                "the cluster has formed according to the settings, but no leader has confirmed that the others \
-                 hold all its records (none was queried); to accept that committed records may be lost, add the \
-                 pod to storage.formatEmptyDiskOf",
+                "the cluster is marked as formed, but no leader has confirmed that the others \
+                 hold all its records (none was queried)",
             ),
             (
                 vec![failure(2, QuorumQueryError::NotRunning("connection refused".to_owned()))],
-                "the cluster has formed according to the settings, but no leader has confirmed that the others \
-                 hold all its records (controller 2: connection refused); to accept that committed records may be \
-                 lost, add the pod to storage.formatEmptyDiskOf",
+                "the cluster is marked as formed, but no leader has confirmed that the others \
+                 hold all its records (controller 2: connection refused)",
             ),
             (
                 vec![quorum(7, Some(100), &[(2, 100, 0), (1, 0, 0), (3, 80, 0), (4, 100, 12_000), (5, 100, 0)])],
                 "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7; want 3, \
                  so that no majority is possible without these records (voter 3 has log end offset 80; voter 4 has not \
-                 fetched since the first query); to accept that committed records may be lost, add the pod to \
-                 storage.formatEmptyDiskOf",
+                 fetched since the first query)",
             ),
             (
                 vec![quorum(7, None, &[(2, 100, 0), (1, 0, 0)])],

@@ -161,7 +161,7 @@ fn formation_evidence(
             "{METADATA_PARTITION} has {files}, which Kafka writes only beside a log segment (*.log), so its log was \
              deleted"
         ),
-        (ClusterFormation::Formed, _) => "the cluster has formed according to the settings".into(),
+        (ClusterFormation::Formed, _) => "the cluster is marked as formed".into(),
         (ClusterFormation::LeaderSeen, _) => {
             "the cluster has formed, as another node has shown to this pod before".into()
         }
@@ -170,6 +170,9 @@ fn formation_evidence(
         }
         (ClusterFormation::BrokerServes(node_id), _) => {
             format!("the cluster has formed, as broker {node_id} serves requests")
+        }
+        (ClusterFormation::AgentReports(node_id), _) => {
+            format!("the cluster has formed, as the agent of node {node_id} reports")
         }
         (ClusterFormation::NeverFormed, _) => {
             let Some(used) = log_dirs.iter().find(is_used) else { return FormationEvidence::NoEvidence };

@@ -147,6 +147,16 @@ pub struct NameSummary {
     pub count: usize,
 }
 
+impl ObservedStorage {
+    /// Whether an intact directory has partitions or metadata records, which only a formed cluster writes.
+    pub fn has_records(&self) -> bool {
+        self.dirs.iter().filter_map(ObservedLogDir::contents).any(|contents| {
+            !contents.partitions.is_empty()
+                || matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. })
+        })
+    }
+}
+
 impl ObservedLogDir {
     pub fn contents(&self) -> Option<&LogDirContents> {
         let LogDirState::Present(contents) = &self.state else { return None };

@@ -254,10 +254,6 @@ fn check_recorded_id(
     match (&before.cluster_id, &now.cluster_id, formed_id) {
         (Some(old), None, _) if formed_id != Some(old) => Err(id_refusal(old, "a generated one").into()),
         (None, Some(new), Some(old)) if old != new => Err(id_refusal(old, &new.to_string()).into()),
-        (None, Some(_), Some(_)) if !now.formed => {
-            let message = "the cluster has formed, and settings with a clusterId must say so; want formed: true";
-            Err(InjectionRefusal::new(Reason::ClusterNotMarkedFormed, message))
-        }
         _ => Ok(()),
     }
 }
@@ -344,7 +340,7 @@ mod tests {
             ("", &own, Some(&new), None),
             ("", &own, None, None),
             ("", "clusterId: other\nformed: true", Some(&formed), Some(Reason::ClusterIdChanged)),
-            ("", &format!("clusterId: {ID}"), Some(&formed), Some(Reason::ClusterNotMarkedFormed)),
+            ("", &format!("clusterId: {ID}"), Some(&formed), None),
             (&own, "", Some(&formed), None),
             (&own, "", Some(&new), Some(Reason::ClusterIdChanged)),
             (&own, "", None, Some(Reason::ClusterIdChanged)),

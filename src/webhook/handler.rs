@@ -316,12 +316,11 @@ impl Webhook {
             self.log_ends.add(namespace, &cluster.name);
         }
         if let Ok(cluster) = settings
-            && cluster.cluster_id.is_none()
             && is_pod
             && !request.dry_run
         {
-            self.reader.count_read(namespace, from)?;
-            self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster).await?;
+            let count_read = || self.reader.count_read(namespace, from);
+            self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster, count_read).await?;
         }
         Ok(plan)
     }

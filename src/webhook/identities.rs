@@ -1,8 +1,10 @@
-//! Records the identity of each cluster whose settings have no `clusterId` ([`ClusterIdentity`]).
+//! Records the identity of each cluster ([`ClusterIdentity`]).
 //!
 //! The record is written before the first pod is admitted. It is marked as formed when an agent reports a leader: within
 //! seconds after the election, and at the latest before the next pod is admitted. So the pod with a replaced disk never
 //! gets the directory id of the former one. If the record is lost, the running agents restore it.
+//!
+//! Settings with a `clusterId` work without the record, so no failure here refuses their pods. `init` fails closed then.
 //!
 //! This file does I/O.
 
@@ -13,12 +15,13 @@ use std::time::Duration;
 
 use kube::core::params::ListParams;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::agent_api::{AgentTarget, fetch_formation};
 use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
 use crate::cluster::{Cluster, ClusterIdentity};
 use crate::health::FormationReport;
+use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION};
 use crate::manifest::InjectionRefusal;
 use crate::state::{RecordPlace, STATE_CONFIG_MAP};
@@ -27,7 +30,16 @@ use crate::{cluster, state};
 
 /// The clusters that have not formed yet, by namespace and name, with the admission of their last pod.
 #[derive(Debug, Default)]
-pub(crate) struct FormingClusters(Mutex<BTreeMap<(String, String), Instant>>);
+pub(crate) struct FormingClusters(Mutex<BTreeMap<(String, String), (RecordedCluster, Instant)>>);
+
+/// What the record depends on in the settings.
+#[derive(Debug, Clone)]
+pub(crate) struct RecordedCluster {
+    name: String,
+    own_id: Option<ClusterId>,
+    /// A single node without a PVC has an empty disk in each new pod, and no other node that this could harm.
+    needs_claim: bool,
+}
 
 /// What the agents of a cluster have reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,17 +63,35 @@ const MAX_QUERIED_AGENTS: usize = 3;
 /// Agents respond from memory. The API server waits 10 s for the review of a pod.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The longest that the record delays a pod that can do without it.
+const OPTIONAL_RECORD_TIMEOUT: Duration = Duration::from_secs(4);
+
 impl FormingClusters {
-    /// To be called before a pod of the cluster is admitted. `api` has its namespace.
-    pub(crate) async fn record_identity(&self, api: &ApiClient, cluster: &Cluster) -> Result<(), InjectionRefusal> {
-        let is_formed = async { update(api, &cluster.name, Some(cluster::random_identity(cluster)?)).await };
-        let is_formed = is_formed.await.map_err(|error| {
-            let message = format!("the ids of the cluster cannot be recorded: {}", error_chain(&error));
-            InjectionRefusal::new(Reason::SettingsUnreadable, message)
-        })?;
+    /// To be called before a pod of the cluster is admitted. `api` has its namespace. `count_read` limits the requests.
+    pub(crate) async fn record_identity(
+        &self,
+        api: &ApiClient,
+        cluster: &Cluster,
+        count_read: impl FnOnce() -> Result<(), InjectionRefusal>,
+    ) -> Result<(), InjectionRefusal> {
+        let recorded = &RecordedCluster::from(cluster);
+        let record = async {
+            count_read()?;
+            let is_formed = async { recorded.update(api, Some(new_identity(cluster)?)).await };
+            is_formed.await.map_err(|error| {
+                let message = format!("the ids of the cluster cannot be recorded: {}", error_chain(&error));
+                InjectionRefusal::new(Reason::SettingsUnreadable, message)
+            })
+        };
+        let is_formed = if cluster.has_own_id {
+            cluster.formed || matches!(timeout(OPTIONAL_RECORD_TIMEOUT, record).await, Ok(Ok(true)))
+        } else {
+            record.await?
+        };
+
         let mut forming = lock(&self.0);
         if !is_formed && forming.len() < MAX_FORMING {
-            forming.insert((api.namespace().to_owned(), cluster.name.clone()), Instant::now());
+            forming.insert((api.namespace().to_owned(), cluster.name.clone()), (recorded.clone(), Instant::now()));
         }
         Ok(())
     }
@@ -71,10 +101,10 @@ impl FormingClusters {
         loop {
             sleep(POLL_INTERVAL).await;
             let forming = lock(&self.0).clone();
-            for (key, admitted_at) in forming {
-                let (namespace, name) = &key;
+            for (key, (cluster, admitted_at)) in forming {
+                let (namespace, _) = &key;
                 // The interval of the state reports errors that last.
-                let is_formed = update(&api.with_namespace(namespace), name, None).await.unwrap_or_default();
+                let is_formed = cluster.update(&api.with_namespace(namespace), None).await.unwrap_or_default();
                 if is_formed || admitted_at.elapsed() > MAX_POLL_TIME {
                     lock(&self.0).remove(&key);
                 }
@@ -83,54 +113,80 @@ impl FormingClusters {
     }
 }
 
-/// Brings the record up to date, and returns whether the cluster has formed. `if_new` is stored if there is neither a
-/// record nor a running agent.
-pub(crate) async fn update(
-    api: &ApiClient,
-    name: &str,
-    if_new: Option<ClusterIdentity>,
-) -> Result<bool, ReportedError> {
-    if state::read_identity(api, name).await?.is_some_and(|identity| identity.formed) {
-        return Ok(true);
+impl From<&Cluster> for RecordedCluster {
+    fn from(cluster: &Cluster) -> Self {
+        let needs_claim = cluster.has_own_id && cluster.is_single_node();
+        Self { name: cluster.name.clone(), own_id: cluster.cluster_id.clone(), needs_claim }
     }
-    let evidence = query_agents(api, name).await?;
-    let change = |stored: Option<&str>| {
-        let stored = stored.map(|text| ClusterIdentity::decode(text.as_bytes())).transpose()?;
-        Ok(next_record(stored.as_ref(), &evidence, if_new.as_ref())?.map(|identity| identity.encode()))
-    };
-    if RecordPlace::of_identity(api, name).change(change).await? {
-        tracing::info!(namespace = api.namespace(), "the identity of cluster {name} is written to {STATE_CONFIG_MAP}");
-    }
-    Ok(matches!(evidence, AgentEvidence::Reported(FormationReport { has_leader: true, .. })))
 }
 
-/// The record to write; `None` if the stored one stays.
-fn next_record(
-    stored: Option<&ClusterIdentity>,
-    evidence: &AgentEvidence,
-    if_new: Option<&ClusterIdentity>,
-) -> Result<Option<ClusterIdentity>, ReportedError> {
-    match (stored, evidence) {
-        (Some(stored), _) if stored.formed => Ok(None),
-        // Without a record, the initial voters are unknown. So no disk may be formatted as one of them.
-        (_, AgentEvidence::Reported(report)) if report.has_leader || stored.is_none() => {
-            Ok(Some(ClusterIdentity::of_formed_cluster(report.cluster_id.clone())))
+impl RecordedCluster {
+    /// Brings the record up to date, and returns whether the cluster has formed. `if_new` is stored if there is no
+    /// record, and nothing shows that the cluster has run.
+    pub(crate) async fn update(&self, api: &ApiClient, if_new: Option<ClusterIdentity>) -> Result<bool, ReportedError> {
+        let name = &self.name;
+        if state::read_identity(api, name).await?.is_some_and(|stored| self.is_formed(&stored)) {
+            return Ok(true);
         }
-        (Some(_), _) => Ok(None),
-        (None, AgentEvidence::NoneRuns) => Ok(if_new.cloned()),
-        (None, _) => {
-            let message = "the record is missing, and the running agents do not respond; check the NetworkPolicies";
-            Err(ReportedError::retryable(Reason::AgentUnreachable, message))
+        let evidence = query_agents(api, self).await?;
+        let change = |stored: Option<&str>| {
+            let stored = stored.map(|text| ClusterIdentity::decode(text.as_bytes())).transpose()?;
+            Ok(self.next_record(stored.as_ref(), &evidence, if_new.as_ref())?.map(|identity| identity.encode()))
+        };
+        if RecordPlace::of_identity(api, name).change(change).await? {
+            let namespace = api.namespace();
+            tracing::info!(namespace, "the identity of cluster {name} is written to {STATE_CONFIG_MAP}");
         }
+        Ok(matches!(evidence, AgentEvidence::Reported(FormationReport { has_leader: true, .. })))
+    }
+
+    /// The record to write; `None` if the stored one stays. The record of another id stays until this cluster has a
+    /// leader, because settings with a new id may be a mistake.
+    fn next_record(
+        &self,
+        stored: Option<&ClusterIdentity>,
+        evidence: &AgentEvidence,
+        if_new: Option<&ClusterIdentity>,
+    ) -> Result<Option<ClusterIdentity>, ReportedError> {
+        let formed = |report: &FormationReport| Ok(Some(ClusterIdentity::of_formed_cluster(report.cluster_id.clone())));
+        match (stored, evidence) {
+            (Some(stored), _) if self.is_formed(stored) => Ok(None),
+            (_, AgentEvidence::Reported(report)) if report.has_leader => formed(report),
+            (Some(_), _) => Ok(None),
+            (None, _) if self.own_id.is_some() => Ok(if_new.cloned()),
+            (None, AgentEvidence::NoneRuns) => Ok(if_new.cloned()),
+            // Without a record, the initial voters are unknown. So no disk may be formatted as one of them.
+            (None, AgentEvidence::Reported(report)) => formed(report),
+            (None, AgentEvidence::NoneResponds) => {
+                let message = "the record is missing, and the running agents do not respond; check the NetworkPolicies";
+                Err(ReportedError::retryable(Reason::AgentUnreachable, message))
+            }
+        }
+    }
+
+    fn is_formed(&self, stored: &ClusterIdentity) -> bool {
+        stored.formed && self.may_have_id(&stored.cluster_id)
+    }
+
+    fn may_have_id(&self, cluster_id: &ClusterId) -> bool {
+        self.own_id.as_ref().is_none_or(|own_id| own_id == cluster_id)
+    }
+}
+
+fn new_identity(cluster: &Cluster) -> Result<ClusterIdentity, ReportedError> {
+    match &cluster.cluster_id {
+        Some(own_id) => Ok(ClusterIdentity::of_new_cluster(own_id.clone(), BTreeMap::new())),
+        None => cluster::random_identity(cluster),
     }
 }
 
 /// The pods of a cluster that is being uninstalled do not count, so that a new one can follow at once.
-async fn query_agents(api: &ApiClient, name: &str) -> Result<AgentEvidence, ReportedError> {
+async fn query_agents(api: &ApiClient, cluster: &RecordedCluster) -> Result<AgentEvidence, ReportedError> {
+    let name = &cluster.name;
     let mut addresses = Vec::new();
     let mut add = |pod: Pod| {
         let is_running = pod.is_kafka_running() && pod.metadata.deletion_timestamp.is_none();
-        if is_running && addresses.len() < MAX_QUERIED_AGENTS {
+        if is_running && (pod.spec.has_claim || !cluster.needs_claim) && addresses.len() < MAX_QUERIED_AGENTS {
             addresses.extend(pod.agent_address());
         }
     };
@@ -149,7 +205,8 @@ async fn query_agents(api: &ApiClient, name: &str) -> Result<AgentEvidence, Repo
     let query =
         |address: SocketAddr| async move { fetch_formation(&AgentTarget::Direct(address.to_string()), deadline).await };
     let reports = addresses.into_iter().map(query).collect::<JoinSet<_>>().join_all().await;
-    let report = reports.into_iter().flatten().max_by_key(|report| report.has_leader);
+    let reports = reports.into_iter().flatten().filter(|report| cluster.may_have_id(&report.cluster_id));
+    let report = reports.max_by_key(|report| report.has_leader);
     Ok(report.map_or(AgentEvidence::NoneResponds, AgentEvidence::Reported))
 }
 
@@ -158,12 +215,42 @@ mod tests {
     use super::*;
     use crate::base::HasReason;
 
+    fn new(id: &str) -> ClusterIdentity {
+        ClusterIdentity::of_new_cluster(id.parse().unwrap(), BTreeMap::new())
+    }
+
+    fn formed(id: &str) -> ClusterIdentity {
+        ClusterIdentity::of_formed_cluster(id.parse().unwrap())
+    }
+
+    fn reported(has_leader: bool) -> AgentEvidence {
+        AgentEvidence::Reported(FormationReport { cluster_id: "old".parse().unwrap(), has_leader, has_formed: true })
+    }
+
+    fn cluster(own_id: Option<&str>) -> RecordedCluster {
+        RecordedCluster { name: "events".to_owned(), own_id: own_id.map(|id| id.parse().unwrap()), needs_claim: false }
+    }
+
+    #[test]
+    fn only_a_leader_marks_an_own_id_as_formed() {
+        for (stored, evidence, want) in [
+            (None, AgentEvidence::NoneRuns, Some(new("old"))),
+            (None, AgentEvidence::NoneResponds, Some(new("old"))),
+            (None, reported(false), Some(new("old"))),
+            (None, reported(true), Some(formed("old"))),
+            (Some(new("old")), reported(false), None),
+            (Some(new("old")), reported(true), Some(formed("old"))),
+            (Some(formed("old")), AgentEvidence::NoneRuns, None),
+            (Some(formed("other")), AgentEvidence::NoneRuns, None),
+            (Some(formed("other")), reported(true), Some(formed("old"))),
+        ] {
+            let found = cluster(Some("old")).next_record(stored.as_ref(), &evidence, Some(&new("old")));
+            assert_eq!(found.unwrap(), want, "{stored:?} {evidence:?}");
+        }
+    }
+
     #[test]
     fn ids_are_made_once_and_a_lost_record_is_restored() {
-        let new = |id: &str| ClusterIdentity::of_new_cluster(id.parse().unwrap(), BTreeMap::new());
-        let formed = |id: &str| ClusterIdentity::of_formed_cluster(id.parse().unwrap());
-        let reported =
-            |has_leader| AgentEvidence::Reported(FormationReport { cluster_id: "old".parse().unwrap(), has_leader });
         for (stored, evidence, want) in [
             (None, AgentEvidence::NoneRuns, Ok(Some(new("random")))),
             (Some(new("old")), AgentEvidence::NoneRuns, Ok(None)),
@@ -175,7 +262,7 @@ mod tests {
             (None, reported(false), Ok(Some(formed("old")))),
             (None, AgentEvidence::NoneResponds, Err(Reason::AgentUnreachable)),
         ] {
-            let found = next_record(stored.as_ref(), &evidence, Some(&new("random")));
+            let found = cluster(None).next_record(stored.as_ref(), &evidence, Some(&new("random")));
             assert_eq!(found.map_err(|error| error.reason()), want, "{stored:?} {evidence:?}");
         }
     }

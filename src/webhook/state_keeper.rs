@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use crate::base::{HasReason, ReportedError, error_chain};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE, is_dns_name};
 use crate::state::{STATE_CONFIG_MAP, StoredSettings};
-use crate::webhook::identities;
+use crate::webhook::identities::RecordedCluster;
 use crate::webhook::log_end_recorder::LogEndRecorder;
 use crate::webhook::namespace_guard::NamespaceGuard;
 use crate::workloads::Pod;
@@ -79,9 +79,7 @@ async fn used_config_maps(api: &ApiClient, guard: &NamespaceGuard) -> ApiResult<
 async fn update_state(api: &ApiClient, name: &str, log_ends: &LogEndRecorder) -> Result<(), ReportedError> {
     let Some(settings) = StoredSettings::read(api, name).await? else { return Ok(()) };
     log_ends.add(api.namespace(), &settings.cluster.name);
-    if settings.cluster.cluster_id.is_none() {
-        identities::update(api, &settings.cluster.name, None).await?;
-    }
+    RecordedCluster::from(&settings.cluster).update(api, None).await?;
     for record in settings.copy_to_state(api).await? {
         let namespace = api.namespace();
         tracing::info!(namespace, "{} of ConfigMap {name} is copied to {STATE_CONFIG_MAP}", record.name());

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::base::reporting::rfc3339;
@@ -32,6 +33,9 @@ pub struct PodSpec {
     init_containers: Vec<Container>,
     #[serde(deserialize_with = "bounded::list")]
     containers: Vec<Container>,
+    /// Whether one of its volumes is a PVC.
+    #[serde(rename = "volumes", deserialize_with = "has_claim")]
+    pub has_claim: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -46,12 +50,13 @@ struct Container {
     mounts_run_volume: bool,
 }
 
-/// A port or a mount.
+/// A port, a mount or a volume.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NamedItem {
     name: String,
     container_port: u16,
+    persistent_volume_claim: Option<IgnoredAny>,
 }
 
 /// The default port for status requests, if the pod has no named port for them.
@@ -202,6 +207,10 @@ fn read_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u16>, 
 
 fn mounts_run_volume<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     Ok(bounded::find(deserializer, |mount: &NamedItem| mount.name == RUN_VOLUME)?.is_some())
+}
+
+fn has_claim<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    Ok(bounded::find(deserializer, |volume: &NamedItem| volume.persistent_volume_claim.is_some())?.is_some())
 }
 
 #[cfg(test)]

@@ -18,6 +18,11 @@ fn own_metadata_log_shows_that_the_cluster_has_formed() {
     fs::create_dir_all(metadata.join("__cluster_metadata-0")).unwrap();
     fs::write(metadata.join("__cluster_metadata-0/00000000000000000000.log"), "records").unwrap();
     fs::remove_dir_all(&data).unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["[ClusterNotMarkedFormed]"]);
+
+    // In a new pod.
+    cluster.edit("formed: false", "formed: true");
+    fs::remove_dir_all(cluster.path("pods/demo-0/run")).unwrap();
     let want = ["[EmptyDiskPartitionsUnknown]", "no controller reports a leader: controller 1: cannot connect"];
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &want);
     assert!(!data.exists());

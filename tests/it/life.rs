@@ -5,7 +5,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::support::fake_kubectl_proxy::FakeCluster;
-use crate::support::plugin::{CONFIG_MAP, PODS, PROXY_SCRIPT, STATEFUL_SET, cluster, run_plugin};
+use crate::support::plugin::{CONFIG_MAP, PODS, PROXY_SCRIPT, SETTINGS, STATEFUL_SET, cluster, run_plugin};
 use crate::support::wait::wait_for;
 
 const CLAIMS: &str = "/api/v1/namespaces/prod/persistentvolumeclaims";
@@ -81,6 +81,31 @@ fn stopped_cluster_differs_from_one_that_lacks_its_pods() {
     check(&proxied, "status", 1, "StatefulSet events has 0 pods; want 5");
     check(&proxied, "status -A", 1, "PodsMissing");
     check(&proxied, "doctor", 1, "minimum cpu usage is 50m");
+}
+
+#[test]
+fn pods_that_could_not_start_without_the_mark_are_not_stopped() {
+    let proxied = installed();
+    proxied.objects.edit(CONFIG_MAP, |map| {
+        map["data"]["cluster.yaml"] = json!(SETTINGS.replace("formed: true", "formed: false"));
+    });
+    for line in ["stop events --confirm", "restart"] {
+        check(&proxied, line, 2, "[ClusterNotMarkedFormed]");
+    }
+    check(&proxied, "doctor", 0, "ClusterNotMarkedFormed");
+    assert_eq!(names(&proxied, PODS).len(), 2);
+
+    let record =
+        json!({"formatVersion": 1, "clusterId": "Xk3vXo2uTwq9ZQbn0eM1Jw", "formed": true, "initialControllers": {}});
+    proxied.objects.put(STATE, json!({"metadata": {}, "data": {"events.identity.json": record.to_string()}}));
+    check(&proxied, "stop events", 0, "Nothing has been changed");
+    let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert!(printed.contains("checks of events-0") && !printed.contains("ClusterNotMarkedFormed"), "{printed}");
+
+    // The way out for a pod that `init` has refused.
+    proxied.objects.remove(STATE);
+    proxied.objects.edit(&format!("{PODS}/events-0"), |pod| pod["status"]["phase"] = json!("Pending"));
+    check(&proxied, "stop events --confirm", 0, "Cluster events is stopped");
 }
 
 #[test]

@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod support;
 #[cfg(test)]
+mod formation_record;
+mod formed_mark;
 mod from_git;
 #[cfg(test)]
 mod golden;

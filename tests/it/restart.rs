@@ -25,7 +25,8 @@ fn cluster() -> FakeCluster {
         {"name": "login", "secret": {"secretName": "missing", "optional": true}},
     ]);
     proxied.objects.put(STATEFUL_SET, set);
-    proxied.objects.put(SETTINGS, example("ConfigMap"));
+    let settings = example("ConfigMap").to_string().replace("formed: false", "formed: true");
+    proxied.objects.put(SETTINGS, serde_json::from_str(&settings).unwrap());
     proxied.objects.put(SECRET, json!({}));
     proxied
 }

@@ -196,7 +196,7 @@ async fn service_changes_with_a_new_pool() {
 #[tokio::test]
 async fn refusal_of_voters_names_the_next_step() {
     assert_stages("go to 2 first", &["", &with_replicas(2), &with_replicas(1)]).await;
-    assert_refused("", &with_replicas(1), "kubectl kraftlet remove events --confirm").await;
+    assert_refused("", &with_replicas(1), "kubectl kraftlet remove events in its namespace").await;
 }
 
 #[tokio::test]

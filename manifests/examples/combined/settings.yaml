@@ -10,7 +10,7 @@ data:
     name: events
     clusterId: q0vKzSbHQm6oXGrJv8mYmA
     kafkaVersion: 4.4.0
-    formed: false # set to true once the cluster runs
+    formed: false # without kraftlet's webhook, set to true once the cluster runs
     pools:
     - statefulSet: events
       roles: [broker, controller]

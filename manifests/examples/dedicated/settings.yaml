@@ -10,7 +10,7 @@ data:
     name: events
     clusterId: V8bkTO3CTFuVXs3N5Rr5iA
     kafkaVersion: 4.4.0
-    formed: false # set to true once the cluster runs
+    formed: false # without kraftlet's webhook, set to true once the cluster runs
     pools:
     - statefulSet: events-controller
       roles: [controller]

@@ -168,8 +168,8 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// has no policy.
     PolicyMissing,
 
-    /// The agents could not complete what `kubectl kraftlet scale` would begin: the quorum is static, or the settings
-    /// have `formed: false` or `manual` in `membership`.
+    /// The agents could not complete what `kubectl kraftlet scale` would begin: the quorum is static, the cluster is
+    /// not marked as formed, or the settings have `manual` in `membership`.
     ///
     /// [Make the quorum dynamic](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one), or change
     /// that setting.

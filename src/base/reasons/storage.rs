@@ -6,7 +6,7 @@
 //! If a damaged file has no backup, [replace the disk](../how-to/replace-a-disk.md). That guide first checks that other
 //! nodes have its records.
 //!
-//! Messages about an empty disk name the setting `storage.formatEmptyDiskOf`. It formats the disk without a check.
+//! The setting `storage.formatEmptyDiskOf` formats an empty disk without a check.
 //! Committed metadata can then be lost, and all replicas of a partition can be erased. First start all nodes that still
 //! have their disks. Use the setting only where a guide or the table has it, and for one pod only.
 
@@ -35,12 +35,12 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// disk](../how-to/replace-a-disk.md). Empty the directory only if the cluster is new and has no data.
     CheckpointTruncated,
 
-    /// The settings have `formed: false`. `init` then detects a lost disk only while another node runs that has seen a
-    /// leader. After a stop of all nodes, it would take the cluster for a new one. `doctor` warns when an agent has run
-    /// for a day.
+    /// Neither the settings nor the webhook's record mark the cluster as formed. After a stop of all nodes, one with an
+    /// empty disk would take the cluster for a new one. So `init` starts no node with records, and `stop` and `restart`
+    /// refuse.
     ///
-    /// When the cluster runs, set `formed: true` in the settings. This needs no restart. For settings without a
-    /// `clusterId`, do nothing: the webhook records it.
+    /// While the cluster runs, set `formed: true` in the settings. This needs no restart. If a pod is refused already,
+    /// [follow its message](rules.md#a-cluster-that-is-not-marked-as-formed).
     ClusterNotMarkedFormed,
 
     /// The disk of this controller was formatted without a vote, because the cluster exists already.

@@ -97,10 +97,3 @@ pub(super) fn initial_controllers(SettingsUpdate { before, now, .. }: SettingsUp
          the controllers in pools",
     )]
 }
-
-pub(super) fn formed(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Vec<Finding> {
-    if !before.formed || now.formed || now.cluster_id.is_none() {
-        return Vec::new();
-    }
-    vec![needs_care("formed: empty disks may now be formatted as those of a new cluster; if it has run, want true")]
-}

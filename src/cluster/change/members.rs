@@ -120,7 +120,7 @@ pub(super) fn voters(update: SettingsUpdate<'_>) -> Vec<Finding> {
 /// in the settings (`controller.quorum.bootstrap.servers`), and `replicas: 1` is rather a mistake. So half of them must
 /// remain.
 ///
-/// `formed: false` is no exception, because nothing reminds users to change it once the cluster runs.
+/// `formed: false` is no exception, because it stays in the settings of a cluster that the webhook records as formed.
 pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), Finding> {
     let old = common_controllers(before, before);
     let new = common_controllers(now, now);

@@ -67,7 +67,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         keys: &["formed", "strictProperties", "storage.formatEmptyDiskOf[]"],
         kind: ChangeKind::NextStart,
         note: "They decide what `init` refuses.",
-        check: Some(disks::formed),
+        check: None,
     },
     ChangeRule {
         keys: &["kafkaVersion"],

@@ -11,7 +11,7 @@ use crate::cluster::Pool;
 use crate::kubernetes::{ApiResource, ApiResult, STOPPED_REPLICAS_ANNOTATION, deployment_tool_notes};
 use crate::operations::life::named_cluster::{NamedCluster, NamedClusterArgs};
 use crate::program::{CommandError, CommandOutput, Exit};
-use crate::session::{ClusterArgs, FieldOwners};
+use crate::session::{ClusterArgs, FieldOwners, check_formed_mark};
 use crate::state::StoredSettings;
 use crate::workloads::{ClaimRetention, StatefulSet};
 
@@ -50,11 +50,17 @@ pub(crate) fn stop(global: &ClusterArgs, args: &KubectlStopArgs) -> Result<Comma
     args.cluster.run(global, "stop", async |cluster| {
         let sets = cluster.stateful_sets().await?;
         let running = Vec::from_iter(sets.iter().filter(|set| set.spec.replicas > 0));
+        // If `init` has refused a pod because the cluster is not marked as formed, a stop is the way out.
+        let pods = cluster.pods().await.map_err(|error| cluster.failure(&error))?;
+        let is_any_pending = pods.iter().any(|pod| pod.status.phase == "Pending");
         for set in &running {
             // The webhook refuses each change of a pool that is being removed. No other pool may have stopped by then.
             let settings = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await?;
-            pool_of(set, settings)?;
+            pool_of(set, settings.as_ref())?;
             check_disks_are_kept(cluster, set)?;
+            if !is_any_pending && let Some(settings) = &settings {
+                check_formed_mark(&cluster.api, &settings.cluster).await?;
+            }
             let nodes = pluralize(set.spec.replicas as usize, "node");
             cluster.progress.print(&format!("StatefulSet {} has {nodes} to stop", set.metadata.name));
             warn_of_deployment_tools(cluster, set).await.map_err(|error| cluster.failure(&error))?;
@@ -90,7 +96,7 @@ pub(crate) fn start(global: &ClusterArgs, args: &KubectlStartArgs) -> Result<Com
 
             let replicas = match set.node_count() {
                 // It was scaled down by hand.
-                0 => pool_of(&set, settings)?.ordinals().len(),
+                0 => pool_of(&set, settings.as_ref())?.ordinals().len(),
                 count => count as usize,
             };
             if set.spec.replicas == 0 {
@@ -142,10 +148,10 @@ async fn warn_of_deployment_tools(cluster: &NamedCluster, set: &StatefulSet) -> 
     Ok(())
 }
 
-fn pool_of(set: &StatefulSet, settings: Option<StoredSettings>) -> Result<Pool, CommandError> {
+fn pool_of<'a>(set: &StatefulSet, settings: Option<&'a StoredSettings>) -> Result<&'a Pool, CommandError> {
     let name = &set.metadata.name;
     let config_map = set.config_map().unwrap_or_default();
-    let pools = settings.map(|settings| settings.cluster.pools);
+    let pools = settings.map(|settings| &settings.cluster.pools);
     pools.into_iter().flatten().find(|pool| pool.stateful_set == *name).ok_or_else(|| {
         let message = format!(
             "ConfigMap {config_map} has no valid settings with the pool {name}; restore them, or complete the removal of \

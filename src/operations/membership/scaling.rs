@@ -1,5 +1,6 @@
 //! Plans another number of replicas for a pool: the new text of the settings, and when a node is complete.
 
+use crate::base::yaml::YamlNode;
 use crate::base::{Reason, ReportedError, yaml};
 use crate::cluster::{Cluster, MembershipMode, Pool, QuorumVoters};
 use crate::health::Snapshot;
@@ -10,7 +11,7 @@ use crate::{cluster, health};
 pub(crate) struct ScalePlan {
     /// With the new number of replicas.
     pub pool: Pool,
-    /// The text with only this number changed; `None` if it allows the number already.
+    /// The text with this number changed, and `formed: true` for other controllers; `None` if it allows the number already.
     pub settings: Option<String>,
 }
 
@@ -32,7 +33,11 @@ pub(crate) fn plan(
     check_agents_can_follow(cluster, pool, replicas)?;
     let invalid = |message: String| ReportedError::new(Reason::SettingsInvalid, message);
     let not_found = || invalid(format!("the settings have no replicas for pool {}", pool.stateful_set));
-    let settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
+    let mut settings = with_replicas(text, index, replicas).ok_or_else(not_found)?;
+    // Settings are checked without the record, and those of a new cluster must have exactly its initial controllers.
+    if cluster.has_own_id && pool.roles.is_controller() {
+        settings = marked_as_formed(&settings).ok_or_else(not_found)?;
+    }
     let changed = cluster::parse_settings("the new settings", settings.as_bytes())
         .map_err(|error| invalid(error.without_snippets()))?;
     cluster::check_voters(&changed, cluster).map_err(|refusal| ReportedError::new(refusal.reason, refusal.message))?;
@@ -46,7 +51,7 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
         "the quorum is static, so its voters change only when all controllers restart. First make it dynamic with \
          kubectl kraftlet upgrade --dynamic-quorum (docs/how-to/without-helm.md)"
     } else if has_voters && !cluster.formed {
-        "the settings have formed: false, so new controllers could form a second quorum; want formed: true"
+        "the cluster is not marked as formed, so new controllers could form a second quorum; want formed: true"
     } else if has_voters && cluster.membership.controllers == MembershipMode::Manual {
         "the settings have membership.controllers: manual, so no agent would change the voters; want auto"
     } else if is_smaller && pool.roles.is_broker() && cluster.membership.brokers == MembershipMode::Manual {
@@ -62,6 +67,12 @@ fn with_replicas(text: &str, pool: usize, replicas: u32) -> Option<String> {
     let tree = yaml::parse(text).ok()??;
     let bytes = &tree.child("pools")?.child(&pool.to_string())?.child("replicas")?.bytes;
     Some(format!("{}{replicas}{}", text.get(..bytes.start)?, text.get(bytes.end..)?))
+}
+
+fn marked_as_formed(text: &str) -> Option<String> {
+    let tree = yaml::parse(text).ok()??;
+    let Some(YamlNode { bytes, .. }) = tree.child("formed") else { return Some(format!("{text}\nformed: true\n")) };
+    Some(format!("{}true{}", text.get(..bytes.start)?, text.get(bytes.end..)?))
 }
 
 /// Checks that a broker is not drained any more, and that a controller has its vote. Its pod may be ready before.
@@ -94,6 +105,20 @@ mod tests {
              - {{statefulSet: controller, roles: [controller], replicas: {controllers}, nodeIds: {{first: 1000}}}}\n\
              - statefulSet: broker\n  roles: [broker]\n  replicas: {brokers} # for Monday\n{more}\n"
         )
+    }
+
+    #[test]
+    fn formed_record_lets_the_controllers_change() {
+        for formed in ["formed: false # a comment", ""] {
+            let text = settings(1, 3, &format!("quorum: {{type: dynamic}}\n{formed}"));
+            let new = cluster::parse_settings("cluster.yaml", text.as_bytes()).unwrap();
+            assert_eq!(plan(&new, &text, Some("controller"), 3).unwrap_err().reason(), Reason::PoolNotScalable);
+
+            let record = cluster::ClusterIdentity::of_formed_cluster(new.required_id().unwrap().clone());
+            let planned = plan(&new.with_identity(record).unwrap(), &text, Some("controller"), 3).unwrap();
+            let changed = cluster::parse_settings("cluster.yaml", planned.settings.unwrap().as_bytes()).unwrap();
+            assert_eq!((changed.formed, changed.controller_ids().count()), (true, 3));
+        }
     }
 
     #[test]

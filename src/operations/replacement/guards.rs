@@ -79,7 +79,7 @@ fn check_settings(
 ) -> Result<(), ReportedError> {
     if !is_cluster_formed {
         return Err(refusal(format!(
-            "the settings have `formed: false`, so {pod} could take its empty disk for that of a new cluster; set \
+            "the cluster is not marked as formed, so {pod} could take its empty disk for that of a new cluster; set \
              `formed: true`, which needs no restart"
         )));
     }

@@ -198,7 +198,7 @@ mod tests {
             (|_| {}, "delete data-events-1"),
             (|it| it.pod = None, "delete data-events-1"),
             (|it| pod(it).machine = None, "delete data-events-1"),
-            (|it| it.node.is_cluster_formed = false, "refused: the settings have `formed: false`"),
+            (|it| it.node.is_cluster_formed = false, "refused: the cluster is not marked as formed"),
             (|it| it.node.is_loss_accepted = true, "refused: storage.formatEmptyDiskOf"),
             (|it| it.copies = Err("no leader".to_owned()), "not yet: it is unknown which nodes have the data"),
             (|it| it.copies.as_mut().unwrap().partitions = None, "not yet: the partitions of events-1 are unknown"),

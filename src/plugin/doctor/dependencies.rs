@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::{Reason, error_chain};
 use crate::cluster::{CertificateConfig, Cluster};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
-use crate::doctor;
 use crate::health::Snapshot;
 use crate::kubernetes::SETTINGS_KEY;
 use crate::plugin::check;
@@ -17,6 +16,7 @@ use crate::program::CommandError;
 use crate::session::ClusterSession;
 use crate::state::{ConfigMapData, PublishedCaStatus};
 use crate::workloads::{ClusterPod, StatefulSet};
+use crate::{doctor, state};
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
 pub(super) type ClusterSettings = BTreeMap<String, Cluster>;
@@ -44,6 +44,20 @@ pub(super) async fn check_settings(
         valid.extend(settings.ok().map(|settings| (name.to_owned(), settings)));
     }
     valid
+}
+
+pub(super) async fn check_formed_mark(
+    session: &ClusterSession,
+    settings: &ClusterSettings,
+    snapshots: &[&Snapshot],
+    report: &mut DoctorReport,
+) {
+    let Some(cluster) = settings.values().next() else { return };
+    match state::lacks_formed_mark(&session.api, cluster).await {
+        Ok(true) => report.all.extend(doctor::check_unmarked_cluster(snapshots)),
+        Ok(false) => {}
+        Err(error) => report.add_unchecked(format_args!("the record of the cluster: {}", error_chain(&error))),
+    }
 }
 
 /// Runs those checks of `kubectl kraftlet check` that concern this cluster.

@@ -6,9 +6,15 @@ use kraftlet::operations::recovery::NodeReport;
 use kraftlet::state::log_ends_file;
 use serde_json::json;
 
-use super::init::{DATA, EPOCH, node_with_log, write_record};
-use super::{batches, write_segment};
+use super::init::{DATA, EPOCH, write_record};
+use super::{batches, init, write_segment};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
+
+fn node_with_log(epoch: i32) -> LocalCluster {
+    let cluster = init::node_with_log(epoch);
+    cluster.edit("formed: false", "formed: true");
+    cluster
+}
 
 fn log_ends(cluster: &LocalCluster, epoch: i32, end_offset: i64) -> String {
     let cluster_id = kraftlet::node::read_cluster(&cluster.path("cluster.yaml")).unwrap().cluster_id;

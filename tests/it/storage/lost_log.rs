@@ -93,8 +93,7 @@ fn lost_log_is_reported_with_the_remaining_files() {
         message,
         "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: __cluster_metadata-0 has quorum-state, \
          which Kafka writes only beside a log segment (*.log), so its log was deleted, but no leader has confirmed that \
-         the others hold all its records (none was queried); to accept that committed records may be lost, \
-         add the pod to storage.formatEmptyDiskOf"
+         the others hold all its records (none was queried)"
     );
 }
 

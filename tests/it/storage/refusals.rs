@@ -723,8 +723,7 @@ fn lost_metadata_disk_is_detected_by_another_log_dir() {
     fs::rename(root.path().join("data-0"), root.path().join("lost")).unwrap();
     let want = "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: <root>/data-1 of the same \
                 node has been in use, so the cluster has formed, but no leader has confirmed that the others hold \
-                all its records (controller 2: connection refused; controller 3: not the leader); to accept \
-                that committed records may be lost, add the pod to storage.formatEmptyDiskOf";
+                all its records (controller 2: connection refused; controller 3: not the leader)";
     let answers = [(2, "connection refused"), (3, "not the leader")];
     let answers = answers.map(|(from, why)| QuorumQueryResponse {
         node_id: node(from),

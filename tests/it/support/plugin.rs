@@ -28,7 +28,7 @@ pub(crate) const STATEFUL_SET: &str = "/apis/apps/v1/namespaces/prod/statefulset
 pub(crate) const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
 
 /// The value of `cluster.yaml` in that ConfigMap.
-pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\n\
+pub(crate) const SETTINGS: &str = "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nformed: true\n\
     clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\nkafkaVersion: 4.4.0\n\
     pools:\n- {statefulSet: events, roles: [broker, controller], replicas: 2}\n\
     certificates:\n  node:\n    source: {secret: {name: events-node-tls}}\n";
