@@ -171,6 +171,7 @@ fn survivor_shows_the_formation(
     wait_until_not_leader(cluster, survivor)?;
     let settings = cluster.folder.join("not-formed.yaml");
     fs::write(&settings, fs::read_to_string(cluster.settings_file())?.replace("formed: true", "formed: false"))?;
+    cluster.remove_record()?;
     // A new pod has no notes of earlier attempts.
     fs::remove_dir_all(cluster.node(pod)?.run_folder())?;
     let finished = cluster.try_init(pod, &settings, &[])?;

@@ -117,7 +117,7 @@ pub(crate) fn expect_wait(
 }
 
 /// Runs the command of `docs/reference/repairs.md` with the files of `pod`.
-fn elect_unclean_leaders(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str) -> Result<()> {
+pub(crate) fn elect_unclean_leaders(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str) -> Result<()> {
     let node = cluster.node(pod)?;
     let mut tool = cluster.release.tool(&context.testbed.cache, ELECTION_TOOL)?;
     tool.args(["--bootstrap-server", &node.listener_at(9092)?]);

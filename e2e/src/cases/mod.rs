@@ -9,6 +9,7 @@ pub(crate) mod joint_stop;
 pub(crate) mod faults;
 pub(crate) mod empty_disk;
 pub(crate) mod last_replica;
+pub(crate) mod unmarked;
 pub(crate) mod lost_quorum;
 pub(crate) mod recover_quorum;
 pub(crate) mod old_disk;
@@ -117,6 +118,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         engine::cases(),
         empty_disk::cases(),
         last_replica::cases(),
+        unmarked::cases(),
         lost_quorum::cases(),
         recover_quorum::cases(),
         old_disk::cases(),

@@ -19,6 +19,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use kraftlet::cluster::ClusterIdentity;
 
 use crate::cluster::addresses::AddressRange;
 use crate::cluster::files::replace_file;
@@ -305,12 +306,32 @@ impl TestCluster {
         self.wait_for_brokers_as(&self.client()?, brokers)
     }
 
-    /// As [`Self::wait_for_brokers`], with another client configuration.
+    /// As [`Self::wait_for_brokers`], with another client configuration. Then records that the cluster has formed.
     pub fn wait_for_brokers_as(&self, client: &KafkaClient<'_>, brokers: usize) -> Result<()> {
         wait::poll(wait::DEADLINE, &format!("{brokers} brokers are registered"), || {
             self.check_processes_running()?;
             client.brokers_registered(brokers)
-        })
+        })?;
+        self.record_formation()
+    }
+
+    /// Leaves the cluster as one without a webhook.
+    pub fn remove_record(&self) -> Result<()> {
+        let file = self.record_file();
+        if file.exists() { Ok(fs::remove_file(file)?) } else { Ok(()) }
+    }
+
+    fn record_file(&self) -> PathBuf {
+        kraftlet::state::identity_file(&self.settings_file())
+    }
+
+    /// A stand-in for the webhook. A cluster to which kraftlet is only attached has no settings.
+    fn record_formation(&self) -> Result<()> {
+        let settings = fs::read_to_string(self.settings_file()).unwrap_or_default();
+        let Some(id) = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")) else { return Ok(()) };
+        let file = self.record_file();
+        fs::create_dir_all(file.parent().context("the record has no folder")?)?;
+        Ok(replace_file(&file, ClusterIdentity::of_formed_cluster(id.parse()?).encode())?)
     }
 
     /// A client with the `client.properties` of the first broker.

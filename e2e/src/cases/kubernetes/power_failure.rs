@@ -1,23 +1,69 @@
 //! Three combined nodes whose pods start one after another (`podManagementPolicy: OrderedReady`). The cluster forms, and
 //! starts again after all pods have ended at once. Until two controllers run, no pod has a quorum, and Kubernetes
-//! creates the next pod only when the previous one is ready.
+//! creates the next pod only when the previous one is ready. Then the first pod loses its disk in another such failure.
+//!
+//! The settings keep `formed: false`, so only the webhook's record protects the records.
 
-use anyhow::Result;
+use std::fs;
+
+use anyhow::{Result, ensure};
 use serde_json::json;
 
+use crate::cases::kubernetes::repairs::{expect_record, write_record};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let mut manifests = OwnManifests::of_new_cluster(kafka, "events", "")?;
-    for spec in manifests.stateful_set_specs() {
-        spec["podManagementPolicy"] = json!("OrderedReady");
-    }
+    set_policy(&mut manifests, "OrderedReady");
     kafka.install_manifests(&manifests)?;
+    let reader = write_record(kafka)?;
 
-    manifests.settings["formed"] = json!(true);
-    kafka.apply(&manifests.render_settings())?;
     let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
     kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1"])?;
-    kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))
+    kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))?;
+
+    lose_first_disk(kafka, &manifests)?;
+    let orphan = format!("kubectl delete statefulset events -n {} --cascade=orphan", kafka.namespace);
+    kafka.context.eventually("the empty disk waits, and names the way to start the other pods", || {
+        let log = init_log(kafka)?;
+        ensure!(log.contains("EmptyDiskLeaderMissing") && log.contains(&orphan), "{log}");
+        Ok(())
+    })?;
+    reader.run(&format!("{orphan}\n"), "")?;
+    set_policy(&mut manifests, "Parallel");
+    kafka.apply(&manifests.render())?;
+
+    let tools = "kubectl exec events-1 -c kafka -- /run/kraftlet/kafka";
+    kafka.context.eventually("the other nodes have the records of the empty disk", || {
+        let log = init_log(kafka)?;
+        if log.contains("--election-type unclean") {
+            reader.run(&format!("{tools} leader-election --election-type unclean --all-topic-partitions\n"), "")?;
+        }
+        ensure!(log.contains("EmptyDiskVerified"), "{log}");
+        Ok(())
+    })?;
+    kafka.expect_healthy()?;
+    expect_record(&reader)
+}
+
+fn set_policy(manifests: &mut OwnManifests, policy: &str) {
+    for spec in manifests.stateful_set_specs() {
+        spec["podManagementPolicy"] = json!(policy);
+    }
+}
+
+/// Without the StatefulSet, no pod is created again before the disk is empty.
+fn lose_first_disk(kafka: &KafkaPods<'_>, manifests: &OwnManifests) -> Result<()> {
+    kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
+    kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1"])?;
+    let volume = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join("events-0");
+    for entry in fs::read_dir(volume)? {
+        fs::remove_dir_all(entry?.path())?;
+    }
+    kafka.apply(&manifests.render()).map(drop)
+}
+
+fn init_log(kafka: &KafkaPods<'_>) -> Result<String> {
+    kafka.kubectl(&["logs", "events-0", "-c", "kraftlet-init"])
 }

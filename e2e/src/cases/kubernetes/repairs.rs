@@ -31,7 +31,7 @@ pub(super) fn expect_record(reader: &PageReader<'_>) -> Result<()> {
 
 /// Follows the guide for a damaged disk. Then two commands at once complete an interrupted replacement of a node that runs.
 pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
-    // Unlike the chart, these have a static quorum, which a person marks as formed.
+    // Unlike the chart, these have a static quorum and a `clusterId`.
     kafka.install_manifests(&OwnManifests::of_new_cluster(kafka, "events", "")?)?;
     let reader = write_record(kafka)?;
 
@@ -43,8 +43,6 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let old_id = disk_id(kafka, "events-1")?;
     let confirmed = format!("replace events-1 --disk {old_id} --confirm");
     check("replace events-1 --confirm", 0, "events-1 votes and is in sync")?;
-    check(&confirmed, 2, "formed: false")?;
-    reader.edit_settings("formed: true\n")?;
     reader.run(&topics_command("--create --topic single --replica-assignment 1"), "")?;
     let folder = add_spare_volume(kafka, "events-1")?;
     damage_disk(&folder)?;

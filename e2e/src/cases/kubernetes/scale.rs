@@ -42,11 +42,6 @@ fn first_round(kafka: &mut KafkaPods<'_>, release: &str) -> Result<OwnManifests>
     kafka.expect_healthy()?;
     kafka.expect_findings(&["DataNotPersistent"])?;
 
-    let refused = kafka.run_plugin(&["scale", "--replicas", "5"])?;
-    let is_refused = refused.code() == 2 && refused.output().contains("want formed: true");
-    kafka.context.verify_observed("controllers are not added with formed: false", is_refused, refused.output())?;
-    manifests.settings["formed"] = json!(true);
-    kafka.apply(&manifests.render_settings())?;
     kafka.start_clients_of_signer()?;
 
     let started_at = Instant::now();

@@ -278,7 +278,8 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         if command.contains("kraftlet remove") {
             self.uninstall()?;
             self.checker.forget_keys(&list_cas(self.kafka)?);
-            self.run_advised(command, &[])?;
+            // The advised command only lists, and prints this one.
+            self.run_advised(&format!("{command} --confirm"), &[])?;
             self.install()?;
         } else {
             self.run_advised(command, &backup)?;
