@@ -238,6 +238,49 @@ fn enlarge_reports_only_the_sizes_that_claims_have() {
     assert_eq!(Vec::from_iter(deletions.iter().map(|(_, options)| &options["propagationPolicy"])), ["Orphan"]);
 }
 
+/// The status of a claim of 10Gi, as the external-resizer writes it.
+fn resizing(stage: &str, size: &str, conditions: &[&str]) -> Value {
+    let conditions = conditions.iter().map(|kind| json!({"type": kind, "message": format!("the text of {kind}")}));
+    json!({
+        "capacity": {"storage": "10Gi"}, "conditions": Vec::from_iter(conditions),
+        "allocatedResources": {"storage": size}, "allocatedResourceStatuses": {"storage": stage},
+    })
+}
+
+#[test]
+fn enlarge_ignores_an_error_that_is_over() {
+    let proxied = installed();
+    check(&proxied, "stop events --confirm", 0, "");
+    let line = "enlarge events --size 20Gi --timeout 1s";
+    let grown = ["Resizing", "ControllerResizeError", "FileSystemResizePending"];
+
+    set_claim_status(&proxied, &resizing("ControllerResizeInProgress", "20Gi", &grown));
+    check(&proxied, line, 1, "has 10Gi: the text of ControllerResizeError");
+    set_claim_status(&proxied, &resizing("NodeResizePending", "20Gi", &grown));
+    check(&proxied, line, 0, "its file system grows when events-1 starts");
+    set_claim_status(&proxied, &resizing("NodeResizePending", "20Gi", &[&grown[..], &["NodeResizeError"]].concat()));
+    check(&proxied, line, 1, "has 10Gi: the text of NodeResizeError");
+}
+
+#[test]
+fn enlarge_stops_at_an_infeasible_size() {
+    let proxied = installed();
+    set_claim_status(&proxied, &resizing("ControllerResizeInfeasible", "200Gi", &["ControllerResizeError"]));
+    // The first run learns it while it waits, and the second one at its beginning.
+    for _ in 0..2 {
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "enlarge events --size 200Gi");
+        assert!(code == 2 && failed.contains("cannot get 200Gi: the text of ControllerResizeError"), "{failed}");
+        assert!(failed.contains("with a smaller size") && !failed.contains("Set the size"), "{failed}");
+    }
+
+    // The fake API server gives a new object no generation.
+    proxied.objects.edit(STATEFUL_SET, |set| set["metadata"]["generation"] = json!(1));
+    // The resizer has not noticed the smaller size yet.
+    check(&proxied, "enlarge events --size 20Gi --timeout 1s", 1, "StatefulSet events gives 20Gi to new pods");
+    set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
+    check(&proxied, "enlarge events --size 20Gi", 0, "claim data-events-1 has 20Gi");
+}
+
 #[test]
 fn enlarge_warns_a_script_about_the_controllers() {
     let proxied = installed();

@@ -21,6 +21,8 @@ pub(crate) enum ClaimGrowth {
     NotRequested,
     /// With the last error of the driver, if there is one.
     AwaitsVolume(Option<BoundedText>),
+    /// The driver has rejected this size for good, with this error.
+    Infeasible(BoundedText),
     /// The kubelet enlarges the file system while a pod uses it. With some drivers it does so only when the pod starts.
     AwaitsFileSystem,
     Complete,
@@ -41,17 +43,27 @@ impl DiskSize {
     pub(crate) fn growth_of(&self, claim: &Value) -> ClaimGrowth {
         let conditions = list(claim.get("status"), "conditions");
         let condition = |kind| conditions.iter().find(|condition| text(condition, "type") == Some(kind));
-        let error = condition("ControllerResizeError").or(condition("NodeResizeError"));
+        let status = |pointer| claim.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+        let stage = status("/status/allocatedResourceStatuses/storage");
+        let has_grown = condition("FileSystemResizePending").is_some() && !stage.starts_with("Controller");
+        // The external-resizer leaves its error on the claim after a later attempt has succeeded.
+        let error = condition("NodeResizeError").or(condition("ControllerResizeError").filter(|_| !has_grown));
+        let error = error.map(|error| BoundedText::new(text(error, "message").unwrap_or(stage)));
+        // After a smaller request, the stage is that of the former size until the resizer tries again (KEP-1790).
+        let is_infeasible = stage.ends_with("Infeasible") && self.equals(status("/status/allocatedResources/storage"));
+
         if claim_capacity(claim).is_empty() {
             ClaimGrowth::Unbound
         } else if quantity_bytes(claim_capacity(claim)) >= Some(self.bytes) {
             ClaimGrowth::Complete
         } else if !self.equals(requested_storage(claim)) {
             ClaimGrowth::NotRequested
-        } else if error.is_none() && condition("FileSystemResizePending").is_some() {
+        } else if is_infeasible {
+            ClaimGrowth::Infeasible(error.unwrap_or_else(|| BoundedText::new(stage)))
+        } else if has_grown && error.is_none() {
             ClaimGrowth::AwaitsFileSystem
         } else {
-            ClaimGrowth::AwaitsVolume(error.and_then(|error| text(error, "message")).map(BoundedText::new))
+            ClaimGrowth::AwaitsVolume(error)
         }
     }
 

@@ -80,8 +80,12 @@ pub(crate) fn enlarge(global: &ClusterArgs, args: &KubectlEnlargeArgs) -> Result
         }
         let commit = format!("Set the size to {} in your values or manifests too.", args.size);
         notes = vec!["run the same command again to continue".to_owned(), commit.clone()];
-        let lines = cluster.progress.retry_until("waiting", async || enlargement.verify().await).await?;
-        lines.iter().chain([&commit]).for_each(|line| cluster.progress.print(line));
+        let lines = cluster.progress.retry_until("waiting", async || enlargement.verify().await).await;
+        if lines.as_ref().is_err_and(|error| error.reason() == Reason::DisksNotEnlarged) {
+            // The claims cannot get this size.
+            notes.clear();
+        }
+        lines?.iter().chain([&commit]).for_each(|line| cluster.progress.print(line));
         Ok(())
     });
     result.map_err(|error| error.with_notes(notes))
@@ -187,22 +191,32 @@ impl Enlargement<'_> {
         let patch = json!({"spec": {"resources": {"requests": {"storage": self.size.to_string()}}}});
         for (_, claim) in self.claims().await? {
             let name = object_name(&claim);
-            if self.size.growth_of(&claim) != ClaimGrowth::NotRequested {
+            let growth = self.size.growth_of(&claim);
+            if let ClaimGrowth::Infeasible(error) = &growth {
+                let advice = "run the command again with a smaller size; if the volumes cannot grow, add a pool with \
+                              larger disks, and then remove this one (docs/scaling.md)";
+                return Err(self.refusal(name, error.as_str(), advice));
+            }
+            if growth != ClaimGrowth::NotRequested {
                 continue;
             }
             match api.patch(&ApiResource::CLAIMS.named(api.namespace(), name)?, &patch).await {
                 Err(ApiError::Rejected { code: 403 | 422, message }) => {
-                    let message = format!("claim {name} cannot get {}: {message}", self.size);
-                    let error = CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message);
                     let advice = "if its StorageClass cannot have allowVolumeExpansion, add a pool with larger disks, and \
                                   then remove this one (docs/scaling.md)";
-                    return Err(StepError::Failed(error.with_advice(advice)));
+                    return Err(self.refusal(name, &message, advice));
                 }
                 patched => patched?,
             }
             self.cluster.progress.print(&format!("claim {name} requests {}", self.size));
         }
         Ok(())
+    }
+
+    fn refusal(&self, claim: &str, cause: &str, advice: &str) -> StepError {
+        let message = format!("claim {claim} cannot get {}: {cause}", self.size);
+        let error = CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message);
+        StepError::Failed(error.with_advice(advice))
     }
 
     async fn replace_template(&self, pool: &PoolDisks) -> Result<(), CommandError> {
@@ -246,7 +260,9 @@ impl Enlargement<'_> {
                         format!("{state}; if its file system does not grow within minutes, run `{restart}`").into()
                     );
                 }
-                ClaimGrowth::AwaitsVolume(Some(error)) => return Err(format!("{state}: {error}").into()),
+                ClaimGrowth::AwaitsVolume(Some(error)) | ClaimGrowth::Infeasible(error) => {
+                    return Err(format!("{state}: {error}").into());
+                }
                 ClaimGrowth::AwaitsVolume(None) | ClaimGrowth::NotRequested => {
                     return Err(format!("{state}, and its driver has not enlarged the volume yet").into());
                 }
