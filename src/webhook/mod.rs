@@ -185,8 +185,9 @@ impl WebhookMaintenance<'_> {
         let next = next.filter(|next| current.is_none_or(|current| !current.is_same(next)));
         // One interval before the certificate is used, so that every API server trusts it by then.
         let Some(certificate) = next.as_ref().or(current) else { return false };
-        if let Err(error) = certificate.publish_ca(&self.api, &self.args.configuration).await {
-            let (reason, causes) = (error.reason(), error_chain(&error));
+        let published = certificate.publish_ca(&self.api, &self.args.configuration).await;
+        if let Err(error) = &published {
+            let (reason, causes) = (error.reason(), error_chain(error));
             tracing::error!(
                 reason = reason.name(),
                 "cannot add the webhook's CA to the webhook configurations: {causes}"
@@ -200,6 +201,11 @@ impl WebhookMaintenance<'_> {
                 self.certificates = CertificateRollover { current: Some(next), next: None };
             }
             Some(next) => self.certificates.set_next(next),
+            None if matches!(published, Ok(true)) => tracing::warn!(
+                reason = Reason::CaBundleInvalid.name(),
+                "the webhook's CA was removed from a caBundle, so the API server could not call it; it was added again. \
+                 A GitOps tool must ignore that field"
+            ),
             None => {}
         }
         true

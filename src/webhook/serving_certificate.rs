@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
+use crate::kubernetes::list;
 use crate::pki;
 use crate::pki::Certificate;
 
@@ -31,10 +32,21 @@ pub(crate) fn add_ca(configuration: &mut Value, own_ca: &Certificate, now: Syste
     changed
 }
 
+/// Whether the API server would not trust `own_ca` for some webhook of a configuration.
+pub(crate) fn lacks_ca(configuration: &Value, own_ca: &Certificate) -> bool {
+    list(Some(configuration), "webhooks").iter().any(|webhook| {
+        let bundle = webhook.pointer("/clientConfig/caBundle").and_then(Value::as_str).unwrap_or_default();
+        !parse_bundle(bundle).contains(own_ca)
+    })
+}
+
+fn parse_bundle(bundle: &str) -> Vec<Certificate> {
+    pki::parse_pem(&BASE64_STANDARD.decode(bundle).unwrap_or_default()).unwrap_or_default()
+}
+
 /// The bundle with `own_ca`, without expired CAs and invalid data. Above the limit, the oldest are dropped.
 fn updated_bundle(bundle: &str, own_ca: &Certificate, now: SystemTime) -> String {
-    let pem = BASE64_STANDARD.decode(bundle).unwrap_or_default();
-    let mut all = pki::parse_pem(&pem).unwrap_or_default();
+    let mut all = parse_bundle(bundle);
     all.retain(|one| one.not_after() > now);
     if all.iter().all(|one| one.fingerprint() != own_ca.fingerprint()) {
         all.push(own_ca.clone());
@@ -83,6 +95,19 @@ mod tests {
         let serial = pki::random_serial().unwrap();
         let life = Duration::from_secs(hours * 3600);
         CertificateAuthority::self_signed("kraftlet webhook", key, serial, life, begins).unwrap().certificate().clone()
+    }
+
+    #[test]
+    fn only_a_missing_ca_counts_as_lacking() {
+        let now = SystemTime::now();
+        let (own, other) = (authority(now, 2), authority(now, 1));
+        let mut configuration = json!({"webhooks": [{"clientConfig": {}}, {"clientConfig": {}}]});
+        add_ca(&mut configuration, &other, now);
+        assert!(lacks_ca(&configuration, &own));
+        add_ca(&mut configuration, &own, now);
+        assert!(!lacks_ca(&configuration, &own));
+        configuration["webhooks"][1]["clientConfig"] = json!({});
+        assert!(lacks_ca(&configuration, &own));
     }
 
     fn read(configuration: &Value) -> BTreeSet<String> {

@@ -21,7 +21,7 @@ use crate::pki::{
     tls_server,
 };
 use crate::program::ServingCertificate;
-use crate::webhook::serving_certificate::add_ca;
+use crate::webhook::serving_certificate::{add_ca, lacks_ca};
 
 pub(crate) type WebhookClientVerifier = Arc<dyn ClientCertVerifier>;
 
@@ -76,13 +76,16 @@ impl WebhookCertificate {
         self.serving.leaf == other.serving.leaf && self.warning_at == other.warning_at
     }
 
-    /// Adds the CA to the webhook configurations called `name`, so that the API server trusts the certificate.
-    pub(crate) async fn publish_ca(&self, api: &ApiClient, name: &str) -> Result<(), ApiError> {
-        let Some(ca) = &self.ca else { return Ok(()) };
+    /// Adds the CA to the webhook configurations called `name`, so that the API server trusts the certificate. Returns
+    /// whether it was missing.
+    pub(crate) async fn publish_ca(&self, api: &ApiClient, name: &str) -> Result<bool, ApiError> {
+        let Some(ca) = &self.ca else { return Ok(false) };
+        let mut was_missing = false;
         for resource in [ApiResource::MUTATING_WEBHOOKS, ApiResource::VALIDATING_WEBHOOKS] {
             let path = resource.cluster_scoped(name)?;
             for tries in 1.. {
                 let mut configuration: Value = api.get(&path).await?;
+                was_missing |= lacks_ca(&configuration, ca);
                 if !add_ca(&mut configuration, ca, SystemTime::now()) {
                     break;
                 }
@@ -93,7 +96,7 @@ impl WebhookCertificate {
                 }
             }
         }
-        Ok(())
+        Ok(was_missing)
     }
 }
 
