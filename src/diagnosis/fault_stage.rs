@@ -119,10 +119,10 @@ impl FaultStage {
             | LeafNotYetValid | LeafOutdated | LeafRejected | LeafReloadIncomplete | LeafSubjectChanged | LeafUnexpected
             | NewLeafHandshakeFailed | TruststoreMismatch => Leaf,
             NodeDownAfterChange => Changed,
-            NodeAddressMismatch | NodeCutOff => Network,
+            Ipv6Disabled | NodeAddressMismatch | NodeCutOff => Network,
             InitFailed | KafkaClassNotFound | KafkaConfigurationInvalid | KafkaDiskFailed | KafkaEnded | KafkaOomKilled
             | KafkaOutOfFileDescriptors | KafkaOutOfMemory | KafkaPortInUse | KafkaStoreUnreadable
-            | LoginRejected | NodePrincipalDenied | PodNotInjected => Ended,
+            | LoginRejected | NodePrincipalDenied | OAuthProviderUnreachable | PodNotInjected => Ended,
             KafkaNotResponding | KafkaNotRunning | LogRecoveryRunning => Down,
             BrokerFrozen | ClusterIdMismatch | ControllerWedged | NodeDiffers | NodeIdDuplicate
             | ReplicationStalled => Isolated,

@@ -68,6 +68,9 @@ pub enum NextCommand {
     PlanRestart,
     /// Shows the Kubernetes Events, which tell why a pod was not created.
     Events,
+    /// Changes an annotation of this object, such as `statefulset/events`. Its controller then creates missing pods at
+    /// once, and not after a delay that doubles up to 1,000 s (`DefaultTypedControllerRateLimiter` of client-go).
+    RetryCreation(BoundedText),
     /// Shows why a node's containers do not run: events, exit codes, termination messages.
     Describe,
     /// Checks the cluster from outside, where the states and logs of containers show why they have ended.

@@ -21,7 +21,8 @@ impl DoctorLocation {
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
         use NextCommand::{
             Check, Clients, ContainerLog, Date, Describe, Doctor, Events, Explain, Log, PlanRestart, Rebalance,
-            RecoverQuorum, Renew, Replace, Restart, RestoreRevocations, RotateCa, Status, Unblock, Upgrade,
+            RecoverQuorum, Renew, Replace, Restart, RestoreRevocations, RetryCreation, RotateCa, Status, Unblock,
+            Upgrade,
         };
         let quoted = ShellQuoted(pod);
         match self {
@@ -46,7 +47,7 @@ impl DoctorLocation {
                     Replace => format!("kubectl kraftlet replace{flag} {quoted}"),
                     RotateCa => format!("kubectl kraftlet rotate-ca{flag} --dry-run"),
                     Check => format!("kubectl kraftlet check{flag}"),
-                    Status | Restart | Events | Log(_) => "kraftlet status --all".to_owned(),
+                    Status | Restart | Events | Log(_) | RetryCreation(_) => "kraftlet status --all".to_owned(),
                 }
             }
             Self::Machine { settings } => match next {
@@ -56,7 +57,7 @@ impl DoctorLocation {
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
                 Status | Restart | Events | Log(_) | Clients | Upgrade | Unblock | Rebalance | RecoverQuorum
-                | PlanRestart | Replace | RestoreRevocations | RotateCa | Check => {
+                | PlanRestart | Replace | RestoreRevocations | RetryCreation(_) | RotateCa | Check => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -74,6 +75,9 @@ impl DoctorLocation {
                 RotateCa => format!("kubectl kraftlet rotate-ca{flags} --cluster {cluster} --dry-run"),
                 Check => format!("kubectl kraftlet check{flags}"),
                 Events => format!("kubectl events{flags}"),
+                RetryCreation(owner) => {
+                    format!("kubectl annotate {}{flags} --overwrite retry=$(date +%s)", ShellQuoted(owner.as_str()))
+                }
                 Log(deployment) => format!("kubectl logs deployment/{deployment} --all-pods{flags}"),
                 Describe => format!("kubectl describe pod {quoted}{flags}"),
                 Doctor => format!("kubectl kraftlet doctor{flags} --cluster {cluster}"),

@@ -25,7 +25,7 @@ pub use checks::changed_node::DownNode;
 pub use checks::comparison::{
     NodeDetails, add_differences, compare_clocks, compare_links, compare_vitals, lacks_cause,
 };
-pub use checks::containers::{ContainerFault, ContainerLog, container_faults};
+pub use checks::containers::{ContainerFault, ContainerLog, container_faults, ipv6_disabled};
 pub use checks::events::quote_pod_warnings;
 pub use checks::formation::check_unmarked_cluster;
 pub use checks::installation::{

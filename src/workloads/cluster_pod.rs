@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::kubernetes::{CLUSTER_ANNOTATION, INIT_CONTAINER, PodName};
+use crate::kubernetes::{CLUSTER_ANNOTATION, INIT_CONTAINER, PodName, list, text};
 use crate::workloads::pod::Pod;
 
 /// Its size has no limit, so webhook and signer do not use it.
@@ -16,6 +16,7 @@ use crate::workloads::pod::Pod;
 pub struct ClusterPod {
     pod: Pod,
     details: PodDetails,
+    has_only_ipv6: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -108,9 +109,19 @@ impl ClusterPod {
         &self.metadata.name
     }
 
+    pub(crate) fn has_only_ipv6(&self) -> bool {
+        self.has_only_ipv6
+    }
+
+    /// The name of a variable of Kafka's container that has this word in its value.
+    pub(crate) fn kafka_variable_with(&self, word: &str) -> Option<&str> {
+        let mut variables = self.kafka_details()?.env.iter();
+        variables.find(|one| one.value.split_whitespace().any(|found| found == word)).map(|one| one.name.as_str())
+    }
+
     /// The name of the volume with this path of Kafka's container, if that volume is deleted with the pod.
     pub fn temporary_volume(&self, path: &Path) -> Option<&str> {
-        let kafka = self.details.containers.iter().find(|one| Some(one.name.as_str()) == self.kafka_container())?;
+        let kafka = self.kafka_details()?;
         let mounts = kafka.volume_mounts.iter().filter(|mount| path.starts_with(&mount.mount_path));
         let innermost = mounts.max_by_key(|mount| mount.mount_path.components().count())?;
         let volume = self.details.volumes.iter().find(|volume| volume.name == innermost.name)?;
@@ -138,6 +149,10 @@ impl ClusterPod {
         known.extend(facts.map(|(name, value)| (name.to_owned(), value)));
         (known, unknown)
     }
+
+    fn kafka_details(&self) -> Option<&ContainerDetails> {
+        self.details.containers.iter().find(|one| Some(one.name.as_str()) == self.kafka_container())
+    }
 }
 
 impl TryFrom<Value> for ClusterPod {
@@ -145,7 +160,10 @@ impl TryFrom<Value> for ClusterPod {
 
     fn try_from(pod: Value) -> Result<Self, Self::Error> {
         let details = pod.get("spec").map(PodDetails::deserialize).transpose()?.unwrap_or_default();
-        Ok(Self { pod: Pod::deserialize(pod)?, details })
+        let addresses = list(pod.get("status"), "podIPs");
+        let is_ipv6 = |address: &Value| text(address, "ip").is_some_and(|ip| ip.contains(':'));
+        let has_only_ipv6 = !addresses.is_empty() && addresses.iter().all(is_ipv6);
+        Ok(Self { pod: Pod::deserialize(pod)?, details, has_only_ipv6 })
     }
 }
 

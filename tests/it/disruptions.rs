@@ -249,6 +249,7 @@ async fn pod_that_cannot_be_created_again_stays() {
             accept("DisruptionUnchecked");
             let message = refusal(&objects, request.clone()).await;
             assert!(message.contains("it could not start again") && message.contains(want), "{want}: {message}");
+            assert!(message.contains("Repair that first") && !message.contains("annotate"), "{message}");
             accept("DisruptionUnsafe");
             assert_eq!(refusal(&objects, request).await, "");
         }

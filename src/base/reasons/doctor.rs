@@ -82,6 +82,11 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Look up the reason at the end of the error.
     InitFailed,
 
+    /// A pod has only IPv6 addresses, and a variable of Kafka has `-Djava.net.preferIPv4Stack=true`.
+    ///
+    /// Remove the option, then delete the pod.
+    Ipv6Disabled,
+
     /// Kafka has ended because a class is not on its class path.
     ///
     /// Correct the property that names the class, or add its jar. For kraftlet's engine, check `CLASSPATH` in Kafka's
@@ -210,6 +215,12 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// `ssl.principal.mapping.rules`.
     NodePrincipalDenied,
 
+    /// Kafka has ended because it cannot fetch the keys of the OAuth provider.
+    ///
+    /// Check that the provider responds at `sasl.oauthbearer.jwks.endpoint.url`, that the NetworkPolicies allow the
+    /// connection, and that Kafka trusts its certificate. Kafka then starts by itself. Restart no other broker meanwhile.
+    OAuthProviderUnreachable,
+
     /// A pod is not ready. If its machine starts no container, `doctor` quotes its newest warning, such as `FailedMount`.
     ///
     /// Read the failed checks in the finding, then run `kubectl describe pod`.
@@ -217,7 +228,8 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A StatefulSet has fewer pods than it should. `doctor` quotes its newest Event `FailedCreate`.
     ///
-    /// Correct the cause in that Event. See [A pod is rejected](../troubleshooting.md#a-pod-is-rejected).
+    /// Correct the cause in that Event, and run the command that `doctor` prints.
+    /// See [A pod is rejected](../troubleshooting.md#a-pod-is-rejected).
     PodsMissing,
 
     /// `server.properties` has another node id, role, listener, log directory or quorum than the settings. Kafka may

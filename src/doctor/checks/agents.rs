@@ -50,9 +50,6 @@ const MAX_RENEWAL_ERRORS: usize = 16;
 /// A note names at most this many, so that its link is not cut off. Only one of them is to be stopped.
 const MAX_SICK_PODS: usize = 3;
 
-pub(crate) const FROZEN_REMEDY: &str =
-    "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
-
 pub(crate) const STOP_ANYWAY: &str = "docs/how-to/restart-nodes.md#stop-a-pod-anyway";
 
 /// Checks all agents. `known` has the findings of all other checks.
@@ -265,7 +262,9 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     };
     // The remedy of a condition is written for the agent's own pod.
     match reason.known() {
-        Some(Reason::BrokerFrozen) => found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart),
+        Some(Reason::BrokerFrozen) => {
+            found.with_evidence(restart_advice::FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
+        }
         Some(Reason::RevocationsNotStored) => found.with_next(NextCommand::RestoreRevocations),
         _ if found.area == DoctorArea::Disk => found.with_next(NextCommand::Describe),
         _ => found.with_next(NextCommand::Status),

@@ -60,6 +60,15 @@ pub fn container_faults(pod: &ClusterPod, now: SystemTime) -> Vec<ContainerFault
     faults
 }
 
+/// The finding about a JVM that may use only IPv4, in a pod without it. Kafka's last error does not show that.
+pub fn ipv6_disabled(pod: &ClusterPod) -> Option<DoctorFinding> {
+    let option = "-Djava.net.preferIPv4Stack=true";
+    let variable = pod.kafka_variable_with(option).filter(|_| pod.has_only_ipv6() && !pod.is_ready())?;
+    let cause = format!("its pod has only IPv6, which {option} turns off; remove that option from {variable}");
+    let found = CheckedObject::of_pod(DoctorArea::Network, pod.name(), "Kafka").critical(Reason::Ipv6Disabled, cause);
+    Some(found.with_next(NextCommand::Describe))
+}
+
 impl ContainerFault {
     /// The container whose log has the details, and whether that is the log of its previous run.
     pub fn log(&self) -> (&str, bool) {
@@ -164,7 +173,11 @@ fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &Contai
         } else {
             format!("Kafka has ended with exit code {code}")
         };
-        return kafka.critical(Reason::KafkaEnded, cause).with_evidence_lines(last_words(exit, log));
+        let found = kafka.critical(Reason::KafkaEnded, cause).with_evidence_lines(last_words(exit, log));
+        if log.as_ref().is_ok_and(|log| kafka_log::has_unknown_format(log)) {
+            return found.with_evidence(format_args!("not checked: its log: {}", kafka_log::UNKNOWN_FORMAT));
+        }
+        return found;
     };
     let root_cause = lines.last().map(BoundedText::as_str).unwrap_or_default();
     let finding = if is_fatal {
@@ -194,6 +207,9 @@ fn describe_kind(reason: Reason) -> &'static str {
         Reason::KafkaStoreUnreadable => "Kafka has ended because it cannot read a keystore or truststore",
         Reason::KafkaDiskFailed => "Kafka has ended because it cannot use a log directory",
         Reason::KafkaConfigurationInvalid => "Kafka has ended because it rejects its properties",
+        Reason::OAuthProviderUnreachable => {
+            "Kafka has ended because it cannot fetch the OAuth provider's keys from sasl.oauthbearer.jwks.endpoint.url"
+        }
         Reason::NodePrincipalDenied => {
             "the controllers deny this node, whose principal must be a super user or have the ACL ClusterAction on the \
              cluster"

@@ -31,6 +31,8 @@ pub(super) struct ErrorEntry<'a> {
     is_fatal: bool,
 }
 
+pub(super) const UNKNOWN_FORMAT: &str = "it has a format that doctor cannot read, such as JSON";
+
 /// The kinds of errors with their texts. An earlier kind may cause a later one: without file descriptors, no store
 /// and no class can be read.
 const KINDS: [(Reason, &[&str]); 8] = [
@@ -45,6 +47,20 @@ const KINDS: [(Reason, &[&str]); 8] = [
     (Reason::NodePrincipalDenied, &["ClusterAuthorizationException", "CLUSTER_AUTHORIZATION_FAILED"]),
     (Reason::KafkaDiskFailed, &DISK_ERRORS),
     (Reason::KafkaConfigurationInvalid, &["ConfigException", "requirement failed"]),
+];
+
+/// The classes that fetch the keys of an OAuth provider at Kafka's start, since Kafka 4.1 and before it.
+const KEY_FETCHERS: [&str; 2] = ["JwtValidator", "VerificationKeyResolver"];
+
+/// The last one is from jose4j's `Get`.
+const FETCH_ERRORS: [&str; 7] = [
+    "java.net.ConnectException",
+    "java.net.NoRouteToHostException",
+    "java.net.SocketException",
+    "java.net.SocketTimeoutException",
+    "java.net.UnknownHostException",
+    "javax.net.ssl.",
+    "Non 200 status code",
 ];
 
 const DISK_ERRORS: [&str; 8] = [
@@ -98,12 +114,21 @@ pub fn last_error(log: &str) -> Option<LoggedError> {
         lines.extend(earlier.iter().flat_map(|earlier| &earlier.lines));
     }
     let is_of_kind = |texts: &[&str]| lines.iter().any(|line| texts.iter().any(|text| line.contains(text)));
-    let kind = KINDS.iter().find(|(_, texts)| is_of_kind(texts));
-    Some(LoggedError {
-        reason: kind.map_or(Reason::KafkaEnded, |(reason, _)| *reason),
-        lines: lines.into_iter().map(without_secrets).collect(),
-        is_fatal: entry.is_fatal,
-    })
+    // Kafka wraps this error in a `ConfigException`.
+    let reason = if is_of_kind(&KEY_FETCHERS) && is_of_kind(&FETCH_ERRORS) {
+        Reason::OAuthProviderUnreachable
+    } else {
+        KINDS.iter().find(|(_, texts)| is_of_kind(texts)).map_or(Reason::KafkaEnded, |(reason, _)| *reason)
+    };
+    Some(LoggedError { reason, lines: lines.into_iter().map(without_secrets).collect(), is_fatal: entry.is_fatal })
+}
+
+/// Whether the errors of `log` would be missed. A start script may print plain lines before Kafka's JSON.
+pub(super) fn has_unknown_format(log: &str) -> bool {
+    let lines = log.lines().map(|line| split_timestamp(line).1);
+    let mut lines = lines.filter(|line| !line.trim().is_empty());
+    let Some(last) = lines.clone().next_back() else { return false };
+    last.starts_with('{') || lines.all(|line| level_and_message(line).is_none())
 }
 
 /// The recent line in which a running Kafka logs that another node has rejected its login (`NetworkClient`).

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport, NextCommand, without_secrets};
-use crate::doctor::checks::kafka_log::{ErrorEntry, error_entries};
+use crate::doctor::checks::kafka_log::{ErrorEntry, UNKNOWN_FORMAT, error_entries, has_unknown_format};
 use crate::on_call::span;
 
 /// A fault often causes several kinds.
@@ -19,6 +19,10 @@ const RECENT: Duration = Duration::from_mins(10);
 
 /// `log` is the end of the log of Kafka's `container`, with timestamps.
 pub fn check_logged_errors(pod: &str, container: &str, log: &str, now: SystemTime, report: &mut DoctorReport) {
+    if has_unknown_format(log) {
+        report.add_unchecked(format_args!("the errors in Kafka's log: {UNKNOWN_FORMAT}"));
+    }
+
     let mut entries = error_entries(log);
     report.add_check(entries.iter().rev().find_map(|entry| recent_lack_of_memory(pod, container, entry, now)));
 

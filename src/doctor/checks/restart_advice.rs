@@ -10,6 +10,9 @@ use crate::base::reporting::BoundedText;
 use crate::diagnosis::{DoctorArea, DoctorFinding, DoctorSeverity, FaultStage, NextCommand};
 use crate::health::{CertificateSnapshot, START_REFUSALS, Snapshot};
 
+pub(crate) const FROZEN_REMEDY: &str =
+    "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
+
 /// The reasons whose messages ask for a restart.
 const RESTART_REASONS: [Reason; 9] = [
     Reason::DedicatedControllerNotReloadable,
@@ -52,9 +55,12 @@ const SOURCE_ERRORS: &[Reason] = &[
 /// `findings` are those of all checks.
 pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&Snapshot], now: SystemTime) {
     // Then no restart helps, not even that of a node that hangs or is cut off.
-    if snapshots.iter().any(|snapshot| has_failing_source(snapshot, now)) {
+    let has_failed = snapshots.iter().any(|snapshot| has_failing_source(snapshot, now));
+    if has_failed || findings.iter().any(is_service_down) {
+        let obstacle = if has_failed { "the certificate source fails" } else { "a new pod could not start" };
         for finding in findings.iter_mut().filter(|finding| advises_restart(finding) || offers_stop(finding)) {
-            warn_against_restart(finding, "the certificate source fails");
+            warn_against_restart(finding, obstacle);
+            finding.evidence.retain(|line| line.as_str() != FROZEN_REMEDY);
             finding.next = Some(NextCommand::Status);
         }
         return;
@@ -123,8 +129,12 @@ fn down_pod(finding: &DoctorFinding) -> Option<&BoundedText> {
 }
 
 fn prevents_new_pods(finding: &DoctorFinding) -> bool {
-    let is_service_down = finding.area == DoctorArea::Installation && finding.severity == DoctorSeverity::Critical;
-    is_service_down || START_REFUSALS.iter().any(|reason| finding.reason == *reason)
+    is_service_down(finding) || START_REFUSALS.iter().any(|reason| finding.reason == *reason)
+}
+
+/// Webhook, signer or the ConfigMap of the settings.
+fn is_service_down(finding: &DoctorFinding) -> bool {
+    finding.area == DoctorArea::Installation && finding.severity == DoctorSeverity::Critical
 }
 
 fn advises_restart(finding: &DoctorFinding) -> bool {
@@ -169,6 +179,19 @@ mod tests {
             let want = "do not restart this pod while the certificate source fails: restart it";
             assert_eq!((finding.cause.as_str(), &finding.next), (want, &Some(NextCommand::Status)));
         }
+    }
+
+    /// No renewal has failed yet.
+    #[test]
+    fn frozen_node_gets_no_restart_while_the_signer_is_down() {
+        let frozen = kafka("demo-0").critical(Reason::BrokerFrozen, "it hangs").with_evidence(FROZEN_REMEDY);
+        let signer = CheckedObject::new(DoctorArea::Installation, "signer").critical(Reason::ReplicasUnavailable, "");
+        let mut findings = [frozen.with_next(NextCommand::PlanRestart), signer];
+        withdraw_harmful_restarts(&mut findings, &[], at(60));
+
+        let [frozen, _] = findings;
+        assert_eq!(frozen.cause.as_str(), "do not restart this pod while a new pod could not start: it hangs");
+        assert_eq!((frozen.evidence, frozen.next), (Vec::new(), Some(NextCommand::Status)));
     }
 
     #[test]

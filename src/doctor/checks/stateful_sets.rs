@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
+use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::changed_node::DownNode;
@@ -24,11 +25,16 @@ pub fn cluster_stopped(advice: &str) -> DoctorFinding {
     CheckedObject::new(DoctorArea::Kafka, "cluster").warning(Reason::ClusterStopped, format!("it is stopped; {advice}"))
 }
 
-/// `message` has the numbers of pods and replicas. `failed_creations` are the StatefulSet's Events `FailedCreate`.
-pub fn pods_missing(message: &str, failed_creations: &[Value]) -> DoctorFinding {
+/// `message` has the numbers of pods and replicas. `failed_creations` are the Events `FailedCreate` of `owner`, which is
+/// such as `statefulset/events`.
+pub fn pods_missing(owner: &str, message: &str, failed_creations: &[Value]) -> DoctorFinding {
     let stateful_set = CheckedObject::new(DoctorArea::Kafka, "StatefulSet");
     let found = stateful_set.critical(Reason::PodsMissing, "it has fewer pods than replicas").with_evidence(message);
-    found.with_evidence_lines(quote_newest(failed_creations)).with_next(NextCommand::Events)
+    let Some(failure) = quote_newest(failed_creations) else { return found.with_next(NextCommand::Events) };
+
+    let delay =
+        "once that is repaired, Kubernetes may wait 17 minutes before it tries again; the command ends that wait";
+    found.with_evidence(failure).with_evidence(delay).with_next(NextCommand::RetryCreation(BoundedText::new(owner)))
 }
 
 /// The finding about a pod of the cluster's StatefulSet that lacks kraftlet's label and containers.

@@ -60,6 +60,7 @@ impl ObservedCluster<'_> {
 
     fn check_pods(&self, snapshots: &[&Snapshot], now: SystemTime, report: &mut DoctorReport) {
         report.add_checks(2 * self.pods.len(), doctor::check_pods(self.pods, snapshots, now));
+        report.all.extend(self.pods.iter().filter_map(doctor::ipv6_disabled));
         match &self.pod_warnings {
             Ok(warnings) => doctor::quote_pod_warnings(&events::waiting_pods(self.pods), warnings, &mut report.all),
             Err(error) => report.add_unchecked(format_args!("why pods do not start: {}", error_chain(error))),

@@ -55,7 +55,8 @@ async fn check_missing_pods(session: &ClusterSession, owner: &PodOwner, report: 
         report.add_unchecked(format_args!("why pods are missing: {}", error_chain(&error)));
         Vec::new()
     });
-    report.add_check([doctor::pods_missing(&message, &events)]);
+    let object = format!("{}/{}", owner.reference.kind.to_lowercase(), owner.reference.name);
+    report.add_check([doctor::pods_missing(&object, &message, &events)]);
 }
 
 async fn list_own_pods(session: &ClusterSession, owner: &PodOwner) -> ApiResult<Vec<ClusterPod>> {

@@ -153,7 +153,13 @@ impl DisruptionTarget<'_> {
     }
 
     pub(crate) fn not_replaceable(&self, cause: &str) -> InjectionRefusal {
-        refusal(self.disruption, Reason::DisruptionUnsafe, &format!("it could not start again: {cause}"))
+        let next_step = "Repair that first: docs/reference/rules.md#pods-that-could-not-start-again";
+        refusal_with(
+            self.disruption,
+            Reason::DisruptionUnsafe,
+            &format!("it could not start again: {cause}"),
+            next_step,
+        )
     }
 
     fn accepts(&self, reason: Reason) -> bool {

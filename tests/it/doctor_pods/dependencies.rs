@@ -122,11 +122,14 @@ fn missing_permissions_leave_a_cluster_healthy() {
 fn missing_pod_has_the_event_of_its_rejection() {
     let proxied = cluster();
     proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(3));
+    check_first(&proxied, 1, "PodsMissing", "has 2 pods; want 3", "kubectl events --namespace prod");
+
     for (name, minutes, message) in [("a", 9, "exceeded quota"), ("b", 1, "denied the request"), ("c", 5, "timeout")] {
         let event = json!({"reason": "FailedCreate", "lastTimestamp": minutes_ago(minutes), "message": message});
         proxied.objects.put(&format!("/api/v1/namespaces/prod/events/{name}"), event);
     }
-    check_first(&proxied, 1, "PodsMissing", ": denied the request", "kubectl events --namespace prod");
+    let retry = "kubectl annotate statefulset/events --namespace prod --overwrite retry=$(date +%s)";
+    check_first(&proxied, 1, "PodsMissing", ": denied the request", retry);
 }
 
 #[test]

@@ -121,6 +121,7 @@ fn last_error_of_kafka_is_the_only_finding() {
         ("keystore-missing", "KafkaStoreUnreadable", "NoSuchFileException: /run/kraftlet/tls/node/none.pem"),
         ("log-dir-unusable", "KafkaDiskFailed", "00000000000000000000.log: Is a directory"),
         ("invalid-property", "KafkaConfigurationInvalid", "Invalid value many for configuration num.io.threads"),
+        ("oauth-provider-down", "OAuthProviderUnreachable", "keys from sasl.oauthbearer.jwks.endpoint.url"),
     ] {
         let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), &kafka_log(log));
         assert_eq!(check_first(&proxied, 1, reason, text, KAFKA_LOG).len(), 1, "{log}");
@@ -145,6 +146,48 @@ fn unread_log_is_named_with_its_cause() {
     running.objects.set_refusal(&format!("{POD}/log"), 403, "forbidden");
     let describe = "kubectl describe pod events-1 --namespace prod";
     check_first(&running, 1, "PodNotReady", "was not read: no permission to get pods/log", describe);
+}
+
+#[test]
+fn log_in_json_is_reported_as_not_checked() {
+    let entry = r#"{"level":"ERROR","message":"Error","exception":"java.lang.OutOfMemoryError: Java heap space"}"#;
+    let unread = "it has a format that doctor cannot read";
+    let ended = cluster_with_ended_kafka(&terminated(1, "Error", 2), entry);
+    check_first(&ended, 1, "KafkaEnded", &format!("not checked: its log: {unread}"), KAFKA_LOG);
+
+    let plain = "[2026-01-01 10:00:00,000] INFO Kafka Server started";
+    for (lines, is_unread) in
+        [(&[plain, entry][..], true), (&["level=error msg=full"], true), (&[entry, plain], false), (&[], false)]
+    {
+        let running = cluster();
+        let log = String::from_iter(lines.iter().map(|line| format!("2026-01-01T10:00:00Z {line}\n")));
+        running
+            .objects
+            .put_text(&format!("{POD}/log?container=kafka&previous=false&tailLines=2000&timestamps=true"), &log);
+        let (code, printed, _) = run_plugin(&running, PROXY_SCRIPT, "doctor");
+        let is_noted = printed.contains(&format!("not checked: the errors in Kafka's log: {unread}"));
+        assert_eq!((code, is_noted), (0, is_unread), "{log}{printed}");
+    }
+}
+
+#[test]
+fn ipv4_option_is_the_cause_only_without_ipv4() {
+    let log = "[2026-01-01 10:00:00,000] ERROR Exiting Kafka due to fatal exception during startup. (kafka.Kafka$)\n\
+               java.util.concurrent.CancellationException";
+    let with_addresses = |addresses: Json| {
+        let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), log);
+        proxied.objects.edit(POD, |pod| {
+            pod["status"]["podIPs"] = addresses;
+            pod["spec"]["containers"][0]["env"] =
+                json!([{"name": "KAFKA_OPTS", "value": "-Da=b -Djava.net.preferIPv4Stack=true"}]);
+        });
+        proxied
+    };
+    let describe = "kubectl describe pod events-1 --namespace prod";
+    let only_ipv6 = with_addresses(json!([{"ip": "fd00:244::12"}]));
+    assert_eq!(check_first(&only_ipv6, 1, "Ipv6Disabled", "remove that option from KAFKA_OPTS", describe).len(), 1);
+    let dual_stack = with_addresses(json!([{"ip": "fd00:244::12"}, {"ip": "10.244.0.12"}]));
+    check_first(&dual_stack, 1, "KafkaEnded", "CancellationException", KAFKA_LOG);
 }
 
 #[test]

@@ -56,6 +56,7 @@ fn run_commands(kafka: &KafkaPods<'_>, reader: &PageReader<'_>, text: &str, done
         let filled = command
             .replace("-n kraftlet-system <pod>", "-n kraftlet-system deployment/kraftlet-webhook")
             .replace("<pod>", POD)
+            .replace("<statefulset>", "events")
             .replace("<pod_name>", POD)
             .replace("<pod_namespace>", &kafka.namespace)
             .replace("<address>", &kafka.field("pod", POD, "{.status.podIP}")?);
