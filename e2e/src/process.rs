@@ -20,7 +20,7 @@ use nix::unistd::Pid;
 use crate::wait;
 
 /// Ends a command that hangs. The longest ones, such as a rolling restart, take five minutes on a busy machine.
-const COMMAND_DEADLINE: Duration = Duration::from_mins(25);
+pub const COMMAND_DEADLINE: Duration = Duration::from_mins(25);
 
 /// The same for builds and for tests that cargo runs. It is the limit of a whole run with `--all`.
 pub const BUILD_DEADLINE: Duration = Duration::from_hours(2);
@@ -156,8 +156,9 @@ pub fn run_command_with_input(command: &mut Command, input: &str) -> Result<Proc
     run_within(command, input, COMMAND_DEADLINE)
 }
 
-/// The streams are files and not pipes, because a child of the command can keep a pipe open after the command's end.
-fn run_within(command: &mut Command, input: &str, deadline: Duration) -> Result<ProcessOutput> {
+/// As [`run_command_with_input`], with another deadline. The streams are files and not pipes, because a child of the
+/// command can keep a pipe open after the command's end.
+pub fn run_within(command: &mut Command, input: &str, deadline: Duration) -> Result<ProcessOutput> {
     let (mut stdin, stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?, tempfile::tempfile()?);
     stdin.write_all(input.as_bytes())?;
     stdin.rewind()?;

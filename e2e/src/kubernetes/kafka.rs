@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use regex::Regex;
 use serde_json::{Value, json};
 
@@ -287,6 +287,21 @@ impl<'a> KafkaPods<'a> {
 
     pub fn uid(&self, pod: &str) -> Result<String> {
         self.field("pod", pod, "{.metadata.uid}")
+    }
+
+    /// Deletes the pods that these arguments of `kubectl delete pods` select, and waits for their end. kubectl's own wait
+    /// can miss the end of a pod that is replaced at once.
+    pub fn delete_pods(&self, arguments: &[&str]) -> Result<()> {
+        let before = self.list("pods")?;
+        let deleted = self.kubectl(&[&["delete", "pods", "--wait=false", "--output=name"], arguments].concat())?;
+        let is_deleted =
+            |pod: &&Value| deleted.lines().any(|line| pod["metadata"]["name"] == line.trim_start_matches("pod/"));
+        let uids = Vec::from_iter(before.iter().filter(is_deleted).map(|pod| &pod["metadata"]["uid"]));
+
+        self.context.eventually("the deleted pods have ended", || {
+            let left = self.list("pods")?.into_iter().find(|pod| uids.contains(&&pod["metadata"]["uid"]));
+            left.map_or(Ok(()), |pod| bail!("{} remains", pod["metadata"]["name"]))
+        })
     }
 
     /// Waits until the pod with this uid has been replaced by another one, and the cluster is healthy again.

@@ -21,6 +21,7 @@ pub mod velero;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -30,7 +31,9 @@ use serde_json::Value;
 use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
 use crate::kubernetes::node::KubernetesNode;
 use crate::machine::kubernetes_programs::KubernetesRelease;
-use crate::process::{ProcessOutput, output_of, own_peak_kb, resident_kb, run_command_with_input, tail};
+use crate::process::{
+    COMMAND_DEADLINE, ProcessOutput, output_of, output_within, own_peak_kb, resident_kb, run_within, tail,
+};
 use crate::repository;
 use crate::testbed::context::CaseContext;
 use crate::testbed::programs::BuildProfile;
@@ -100,7 +103,7 @@ impl KubernetesCluster {
 
     /// Runs kubectl and returns its standard output. Fails if kubectl fails.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        output_of(&mut self.node.kubectl(arguments))
+        output_within(&mut self.node.kubectl(arguments), kubectl_deadline(arguments))
     }
 
     /// A field of an object, by JSONPath.
@@ -110,7 +113,7 @@ impl KubernetesCluster {
 
     /// Runs kubectl with `input` as standard input. Returns any exit code.
     pub fn kubectl_with(&self, arguments: &[&str], input: &str) -> Result<ProcessOutput> {
-        run_command_with_input(&mut self.node.kubectl(arguments), input)
+        run_within(&mut self.node.kubectl(arguments), input, kubectl_deadline(arguments))
     }
 
     pub fn machines(&self) -> impl Iterator<Item = &KubernetesMachine> {
@@ -176,4 +179,11 @@ fn write_file(folder: &Path, name: &str, text: &str) -> Result<PathBuf> {
     let path = folder.join(name);
     fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
+}
+
+/// The longest wait of kubectl without a timeout is that for a deleted pod, whose grace period is five minutes. `exec`
+/// runs tools of any duration.
+fn kubectl_deadline(arguments: &[&str]) -> Duration {
+    let may_take_long = arguments.iter().any(|argument| *argument == "exec" || argument.starts_with("--timeout"));
+    if may_take_long { COMMAND_DEADLINE } else { Duration::from_mins(7) }
 }

@@ -65,7 +65,7 @@ fn restore(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
             let _ = kafka.cluster.kill_container(container);
         }
     }
-    kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1"])?;
+    kafka.delete_pods(&["--selector=app=events", "--grace-period=1"])?;
     for pod in pods {
         let folder = volume(kafka, pod);
         fs::remove_dir_all(&folder)?;

@@ -20,7 +20,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = write_record(kafka)?;
 
     let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
-    kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1"])?;
+    kafka.delete_pods(&["--selector=app=events", "--grace-period=1"])?;
     kafka.pods.iter().zip(&before).try_for_each(|(pod, old)| kafka.expect_replaced(pod, old))?;
 
     lose_first_disk(kafka, &manifests)?;
@@ -56,7 +56,7 @@ fn set_policy(manifests: &mut OwnManifests, policy: &str) {
 /// Without the StatefulSet, no pod is created again before the disk is empty.
 fn lose_first_disk(kafka: &KafkaPods<'_>, manifests: &OwnManifests) -> Result<()> {
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
-    kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1"])?;
+    kafka.delete_pods(&["--selector=app=events", "--grace-period=1"])?;
     let volume = kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join("events-0");
     for entry in fs::read_dir(volume)? {
         fs::remove_dir_all(entry?.path())?;

@@ -118,7 +118,7 @@ pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
 pub(super) fn lose_two_disks(kafka: &KafkaPods<'_>) -> Result<()> {
     // Without the StatefulSet, neither pod is created again while the other one still runs.
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
-    kafka.kubectl(&["delete", "pods", "events-1", "events-2", "--grace-period=1"])?;
+    kafka.delete_pods(&["events-1", "events-2", "--grace-period=1"])?;
     for pod in ["events-1", "events-2"] {
         kafka.kubectl(&["delete", &format!("pvc/data-{pod}"), &format!("pv/{}-{pod}", kafka.namespace)])?;
         fs::remove_dir_all(kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod))?;

@@ -114,7 +114,7 @@ pub(super) fn rebuild_in_wrong_order(delivery: &mut ArgoDelivery<'_, '_>) -> Res
     kafka.expect_findings(&["PodNotInjected", "delete the pod"])?;
     kafka.context.eventually("check is healthy", || kafka.expect_plugin_succeeds(&["check"]))?;
 
-    kafka.kubectl(&[&["delete", "pods"], COMBINED_PODS].concat())?;
+    kafka.delete_pods(COMBINED_PODS)?;
     kafka.expect_healthy()?;
     kafka.context.eventually("the topic has all its records", || {
         let found = offsets()?;

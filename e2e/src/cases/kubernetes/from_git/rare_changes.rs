@@ -84,7 +84,7 @@ pub(super) fn install_again(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     let offsets = |kafka: &KafkaPods<'_>| kafka.run_tool("events-0", "get-offsets", "--topic load");
     let before = offsets(delivery.kafka)?;
     output_of(&mut delivery.git.helm(delivery.kafka, &["uninstall", "events", "--cascade", "orphan"]))?;
-    delivery.kafka.kubectl(&["delete", "pods", "-l", "app=events", "--grace-period=1"])?;
+    delivery.kafka.delete_pods(&["-l", "app=events", "--grace-period=1"])?;
     delivery.apply()?;
     delivery.finish("a second installation", &start, &[&["events"], COMBINED_PODS].concat())?;
     delivery.kafka.context.eventually("the topic has all its records", || {
