@@ -44,6 +44,7 @@ pub mod agent;
 pub mod tls;
 pub mod openssl;
 pub mod recorded_metrics;
+pub mod dashboards;
 pub mod yaml_forms;
 pub mod java_client;
 pub mod kraftlet_client;

@@ -1,4 +1,4 @@
-# A scrape configuration for Prometheus. It selects pods with the container port 9640, and sets the labels that alerts.yaml needs.
+# A scrape configuration for Prometheus. It selects pods by their ports, and sets the labels that alerts and dashboards need.
 rule_files: [alerts.yaml]
 scrape_configs:
 - job_name: kraftlet
@@ -13,12 +13,27 @@ scrape_configs:
   - {source_labels: [__meta_kubernetes_pod_phase], regex: Succeeded|Failed, action: drop}
   - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
   - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}
-  # The name of the cluster: the pod's annotation, or the label that Helm charts and operators set. An annotation may have 256 KiB,
-  # and Prometheus would store it with each of the samples.
+  # The name of the cluster. The last source that a pod has counts, and kubectl kraftlet takes the value of the very last one.
+  # An annotation may have 256 KiB, and Prometheus would store it with each of the samples.
   - {source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], target_label: kafka_cluster}
   - source_labels: [__meta_kubernetes_pod_annotation_kraftlet_dev_cluster]
     regex: "([a-z0-9.-]{1,253})"
     target_label: kafka_cluster
+  - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_cluster], regex: (.+), target_label: kafka_cluster}
+# Kafka's own metrics, of the clusters with the value metrics.jmx.
+- job_name: kraftlet-kafka
+  scrape_interval: 30s
+  # A broker has about ten samples for each topic.
+  body_size_limit: 20MB
+  sample_limit: 100000
+  kubernetes_sd_configs: [{role: pod}]
+  relabel_configs:
+  - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: jmx-metrics, action: keep}
+  - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_cluster], regex: .+, action: keep}
+  - {source_labels: [__meta_kubernetes_pod_phase], regex: Succeeded|Failed, action: drop}
+  - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
+  - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}
+  - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_cluster], target_label: kafka_cluster}
 - job_name: kraftlet-system
   scheme: https
   # Each replica of the webhook has a CA of its own. The metrics are not secret, and Prometheus sends no credentials.

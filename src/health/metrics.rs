@@ -18,8 +18,8 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::base::NamedEnum;
 use crate::base::reporting::HealthCondition;
+use crate::base::{NamedEnum, Reason};
 use crate::clients::{FailureCause, ListenerClients};
 use crate::deprecated::RenamedMetric;
 use crate::health::probe;
@@ -31,6 +31,23 @@ pub const METRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.
 
 /// In seconds. A health probe should take less than 1 ms; much longer times mean that the machine is overloaded.
 const PROBE_DURATION_BOUNDS: [f64; 8] = [25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 10e-3, 100e-3];
+
+/// The usual results of a renewal, with each source. Their series begin with 0, because `increase` does not count the
+/// first sample of a series.
+const USUAL_RENEWAL_RESULTS: [Reason; 12] = [
+    Reason::LeafRenewed,
+    Reason::ListenersRenewed,
+    Reason::ApiServerUnreachable,
+    Reason::CertificateRequestFailed,
+    Reason::CertificateRequestPending,
+    Reason::FetchTimedOut,
+    Reason::RestartNeeded,
+    Reason::SignerNotLeader,
+    Reason::SignerNotResponding,
+    Reason::SignerRequestRejected,
+    Reason::SignerUnreachable,
+    Reason::SourceNotRenewed,
+];
 
 /// The response times of each health probe, by its path. Clones share them.
 pub type ProbeDurations = Family<[(&'static str, &'static str); 1], Histogram>;
@@ -107,11 +124,15 @@ fn register_certificates(metrics: &mut Registry, certificates: &[CertificateSnap
     Gauge("kraftlet_trust_anchor_not_after_timestamp_seconds", help).register(metrics, anchors);
     Gauge("kraftlet_trust_waits_for", "Nodes that a CA rotation waits for")
         .register(metrics, by_name(|one| Some(one.trust.waits_for.len() as f64)));
-    let renewals = certificates.iter().flat_map(|one| {
+    let mut by_labels = BTreeMap::new();
+    for one in certificates {
         let labels = |reason: String| vec![("certificate", one.name.to_string()), ("reason", reason)];
-        one.renewals_by_reason.iter().map(move |(reason, count)| (labels(reason.to_string()), *count as f64))
-    });
-    let renewals = Samples { kind: MetricType::Counter, by_labels: renewals.collect() };
+        by_labels.extend(USUAL_RENEWAL_RESULTS.map(|reason| (labels(reason.to_string()), 0.0)));
+        for (reason, count) in &one.renewals_by_reason {
+            by_labels.insert(labels(reason.to_string()), *count as f64);
+        }
+    }
+    let renewals = Samples { kind: MetricType::Counter, by_labels };
     metrics.register("kraftlet_renewals", "Finished renewals by reason", renewals);
     Gauge("kraftlet_renewal_attempts", "Failed renewals since the last successful one")
         .register(metrics, by_name(|one| Some(one.attempts.into())));
@@ -217,6 +238,8 @@ fn register_node(metrics: &mut Registry, snapshot: &Snapshot, now: SystemTime) {
     let help = "Records between the last one that this broker has applied and the high watermark";
     Gauge("kraftlet_broker_metadata_lag_records", help)
         .register(metrics, single(broker.and_then(|broker| Some(broker.metadata_lag? as f64))));
+    Gauge("kraftlet_cluster_nodes", "The nodes that the cluster should have, by the settings of this node")
+        .register(metrics, single(snapshot.cluster_nodes.map(|count| count as f64)));
     Gauge("kraftlet_ready", "Whether this node is ready: 1 or 0")
         .register(metrics, single(f64::from(probe::readyz(snapshot, now).passes())));
     Gauge("kraftlet_safe_to_stop", "Whether this node can be stopped safely now: 1 or 0")
@@ -351,12 +374,12 @@ mod tests {
 
     #[test]
     fn every_value_of_the_snapshot_has_a_series() {
-        let snapshot = full_snapshot();
+        let snapshot = Snapshot { cluster_nodes: Some(3), ..full_snapshot() };
         let ca = snapshot.certificates[0].trust.anchors[0].fingerprint.short();
         let got = rendered(&snapshot, Some(9_437_184));
         assert!(got.ends_with("# EOF\n"), "{got}");
         let is_old = |line: &str| METRICS.iter().any(|metric| line.split(['{', ' ']).next() == Some(metric.old));
-        let checked_apart = ["#", "kraftlet_probe_duration", "kraftlet_client_"];
+        let checked_apart = ["#", "kraftlet_probe_duration", "kraftlet_client_", "kraftlet_renewals_total"];
         let is_shown = |line: &&str| !checked_apart.iter().any(|start| line.starts_with(start)) && !is_old(line);
         let samples: Vec<&str> = got.lines().filter(is_shown).collect();
         let want = [
@@ -370,8 +393,6 @@ mod tests {
                 r#"kraftlet_trust_anchor_not_after_timestamp_seconds{{anchor="{ca}",certificate="node"}} 1800999999.0"#
             ),
             r#"kraftlet_trust_waits_for{certificate="node"} 1.0"#,
-            r#"kraftlet_renewals_total{certificate="node",reason="LeafRenewed"} 1.0"#,
-            r#"kraftlet_renewals_total{certificate="node",reason="SignerUnreachable"} 1.0"#,
             r#"kraftlet_renewal_attempts{certificate="node"} 0.0"#,
             r#"kraftlet_next_renewal_timestamp_seconds{certificate="node"} 1800000080.0"#,
             r#"kraftlet_last_renewal_timestamp_seconds{certificate="node"} 1800000055.0"#,
@@ -402,6 +423,7 @@ mod tests {
             r#"kraftlet_controller_state{state="CaughtUp"} 1.0"#,
             r#"kraftlet_broker_state{state="Unfenced"} 1.0"#,
             "kraftlet_broker_metadata_lag_records 1.0",
+            "kraftlet_cluster_nodes 3.0",
             "kraftlet_ready 1.0",
             "kraftlet_safe_to_stop 0.0",
             "kraftlet_restart_pending 1.0",
@@ -420,6 +442,19 @@ mod tests {
             "kraftlet_probe_duration_seconds_count{path=\"/livez\"} 0\n",
         ] {
             assert!(got.contains(want), "want {want} in\n{got}");
+        }
+    }
+
+    #[test]
+    fn usual_results_of_renewals_begin_with_zero() {
+        let mut snapshot = full_snapshot();
+        for count in ["1.0", "0.0"] {
+            let got = rendered(&snapshot, None);
+            for reason in ["LeafRenewed", "SignerUnreachable"] {
+                let want = format!("kraftlet_renewals_total{{certificate=\"node\",reason=\"{reason}\"}} {count}\n");
+                assert!(got.contains(&want), "want {want} in\n{got}");
+            }
+            snapshot.certificates[0].renewals_by_reason.clear();
         }
     }
 

@@ -71,6 +71,9 @@ pub struct Snapshot {
     /// `host:port` of the bootstrap Service, if the settings have one and this node is a broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap_address: Option<BoundedText>,
+    /// The number of nodes in the last settings that were not refused, for the metrics. An attached agent has none.
+    #[serde(skip)]
+    pub cluster_nodes: Option<usize>,
     /// Only the agent of the first broker has this, and only for its own probe.
     #[serde(skip)]
     pub members: Option<ClusterMembers>,
@@ -432,6 +435,7 @@ impl Snapshot {
             overridden_keys: Vec::new(),
             rack: None,
             bootstrap_address: None,
+            cluster_nodes: None,
             members: None,
             log_ends: BTreeMap::new(),
             log_dirs: Vec::new(),

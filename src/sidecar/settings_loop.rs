@@ -273,6 +273,11 @@ fn update_nodes(
     if is_migrating != snapshot.unfinished.quorum_migration {
         context.publisher.update(|snapshot| snapshot.unfinished.quorum_migration = is_migrating);
     }
+    let cluster_nodes =
+        present.as_ref().ok().map(|cluster| cluster.pools.iter().map(|pool| pool.ordinals().len()).sum());
+    if cluster_nodes.is_some() && cluster_nodes != snapshot.cluster_nodes {
+        context.publisher.update(|snapshot| snapshot.cluster_nodes = cluster_nodes);
+    }
     let known = context.controllers();
     let updated = match &present {
         Err(_) => known.without_settings(),
@@ -423,6 +428,7 @@ mod tests {
         ] {
             let is_accepted = update_nodes(&context, &started_with, present).is_ok();
             assert_eq!((is_accepted, context.controllers().wanted_voters().len()), (want > 0, want), "{name}");
+            assert_eq!(context.publisher.latest().cluster_nodes, Some(if want == 3 { 3 } else { 5 }), "{name}");
         }
     }
 

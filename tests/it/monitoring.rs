@@ -1,7 +1,6 @@
 //! Tests that the alerts and the dashboards use only existing metrics and commands.
 //!
-//! The queries of the dashboards are written to a folder. The case `source/alerts-and-dashboard` of e2e checks them with
-//! promtool.
+//! The case `source/alerts-and-dashboard` of e2e evaluates them with promtool.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -119,22 +118,6 @@ fn target_labels_have_a_limited_length() {
         rules.iter().filter(is_of_annotation).map(|rule| rule["regex"].as_str().unwrap()).collect();
     // Annotations have no maximum length of their own; names and labels of Kubernetes do.
     assert!(!regexes.is_empty() && regexes.iter().all(|regex| regex.ends_with(",253})")), "{regexes:?}");
-}
-
-#[test]
-fn dashboard_queries_are_written_for_promtool() {
-    let dashboards = json!(dashboards());
-    let rules: Vec<Json> = values(&dashboards, &["expr"])
-        .iter()
-        .enumerate()
-        .map(|(index, query)| json!({"record": format!("panel:{index}"), "expr": query.replace("$__rate_interval", "5m")}))
-        .collect();
-    assert!(rules.len() > 20, "{rules:?}");
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("monitoring");
-    fs::create_dir_all(&folder).unwrap();
-    let file = json!({"groups": [{"name": "dashboard", "rules": rules}]});
-    // Every JSON text is YAML.
-    fs::write(folder.join("queries.yaml"), format!("{file:#}")).unwrap();
 }
 
 #[test]

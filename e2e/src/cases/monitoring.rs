@@ -1,5 +1,5 @@
-//! Checks with promtool: the alert rules and their tests, the example configuration of Prometheus, the queries of
-//! the dashboard, and the alerts in twelve simulated years.
+//! Checks with promtool: the alert rules and their tests, the example configuration of Prometheus, the values of
+//! the dashboards' panels, and the alerts in twelve simulated years.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
+use crate::dashboards::panel_rules;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::machine::apt::PROMTOOL;
 use crate::manual::code_blocks;
@@ -17,9 +18,7 @@ use crate::testbed::programs::{cargo, target_folder};
 
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
-        TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run)
-            .exclusive("cargo")
-            .needs_programs(&[PROMTOOL]),
+        TestCase::standalone(CaseTag::Source, "source/alerts-and-dashboard", 6, run).needs_programs(&[PROMTOOL]),
         TestCase::standalone(CaseTag::Source, "source/twelve-years", 6, twelve_years)
             .exclusive("cargo")
             .needs_programs(&[PROMTOOL]),
@@ -28,14 +27,10 @@ pub(crate) fn cases() -> Vec<TestCase> {
 
 fn run(context: &CaseContext<'_>) -> Result<()> {
     let promtool = promtool(context)?;
-    // The tests write the queries of the dashboard as recording rules, which promtool can check.
-    run_tests(context, "monitoring::")?;
-    let written = target_folder().join("tmp/monitoring");
     let sources = repository().join("manifests/monitoring");
     let check = |arguments: &[&str], file: &Path| context.run(Command::new(&promtool).args(arguments).arg(file));
     check(&["check", "rules"], &sources.join("alerts.yaml"))?;
     check(&["test", "rules"], &sources.join("alerts.test.yaml"))?;
-    check(&["check", "rules"], &written.join("queries.yaml"))?;
     check(&["test", "rules"], &write_guide_test(context)?)?;
     // Debian's build does not support Kubernetes service discovery, so that part of the file is replaced.
     let example = fs::read_to_string(sources.join("prometheus.yaml"))?;
@@ -47,6 +42,11 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let alerts = fs::read_to_string(sources.join("alerts.yaml"))?;
     fs::write(context.folder.join("alerts.yaml"), &alerts)?;
     check(&["check", "config"], &context.folder.join("prometheus.yaml"))?;
+
+    fs::write(context.folder.join("panels.yaml"), panel_rules("kafka")?)?;
+    fs::write(context.folder.join("panels.test.yaml"), include_str!("../../panels.test.yaml"))?;
+    check(&["test", "rules"], &context.folder.join("panels.test.yaml"))?;
+
     let rule = output_of(&mut Command::new(sources.join("prometheus-rule.sh")))?;
     let (_, spec) = rule.split_once("\nspec:\n").context("prometheus-rule.sh prints no spec")?;
     let unwrapped: String = spec.lines().map(|line| format!("{}\n", line.strip_prefix("  ").unwrap_or(line))).collect();

@@ -85,6 +85,27 @@ groups:
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletbrokerstakenoconnections
 
+# For the dashboards: the nodes that should exist. A pod without an address is no scrape target, so the targets cannot be counted.
+- name: kraftlet-nodes-desired
+  rules:
+  # A StatefulSet without a ready pod keeps its sample for as long as it exists. It is empty without kube-state-metrics.
+  - record: statefulset:kraftlet_desired_nodes:count
+    expr: |
+      group by (namespace, kafka_cluster, statefulset) (
+        label_replace(last_over_time(up{job="kraftlet"}[1h]), "statefulset", "$1", "pod", "(.+)-[0-9]+")
+          or (last_over_time(statefulset:kraftlet_desired_nodes:count[6h]) and on (namespace, statefulset) kube_statefulset_status_replicas_ready == 0)
+      )
+        * on (namespace, statefulset) group_left max by (namespace, statefulset) (kube_statefulset_replicas)
+
+  # Only the settings have a pool whose pods have never run. Without kube-state-metrics, a cluster that was stopped or removed
+  # looks like an outage, and counts for a day.
+  - record: kafka_cluster:kraftlet_desired_nodes:count
+    expr: |
+      max by (namespace, kafka_cluster) (
+        kraftlet_cluster_nodes or sum by (namespace, kafka_cluster) (statefulset:kraftlet_desired_nodes:count)
+      )
+        or max by (namespace, kafka_cluster) (last_over_time(kraftlet_cluster_nodes[1d])) unless on () kube_statefulset_replicas
+
 - name: kraftlet-agents
   rules:
   - alert: KraftletAgentsAbsent

@@ -15,4 +15,6 @@ spec:
       {{- include "kraftlet.kafka.selectorLabels" . | nindent 6 }}
   podMetricsEndpoints:
   - port: jmx-metrics
+    relabelings:
+    - {sourceLabels: [__meta_kubernetes_pod_label_kraftlet_dev_cluster], targetLabel: kafka_cluster}
 {{- end }}

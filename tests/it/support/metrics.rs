@@ -17,6 +17,7 @@ pub(crate) fn all_metrics() -> String {
         descriptors_percent: Some(1),
         fsync_millis: Some(4),
     };
+    snapshot.cluster_nodes = Some(3);
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
     webhook.set_refused("prod", "events-0", true, snapshot.taken_at, kraftlet::base::steady_now());

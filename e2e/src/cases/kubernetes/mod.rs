@@ -35,6 +35,7 @@ mod old_disk;
 mod old_records;
 mod overload;
 mod page_reader;
+mod monitoring;
 mod own_ca;
 mod pod_certificates;
 mod pool_retention;
@@ -146,6 +147,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
         case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),
+        case(USUAL, "monitoring", COMBINED_PODS, monitoring::run).needs([Prerequisite::Conda(monitoring::PROMETHEUS)]),
         case(USUAL, "expired-leaves", COMBINED_PODS, expired_leaves::run),
         case(USUAL, "upgrade-kafka", COMBINED_PODS, kafka_upgrade::run),
         case(USUAL, "adopt", BITNAMI_PODS, adopt::bitnami),
