@@ -352,7 +352,8 @@ fn every_reason_is_used() {
     let sources = sources();
     let lines = sources.iter().filter(is_code).flat_map(Source::code);
     let paths = lines.flat_map(|(_, line)| line.split("Reason::").skip(1));
-    let used: BTreeSet<&str> = paths.filter_map(|rest| rest.split(|char: char| !char.is_alphabetic()).next()).collect();
+    let used: BTreeSet<&str> =
+        paths.filter_map(|rest| rest.split(|char: char| !char.is_alphanumeric()).next()).collect();
     let unused = Reason::ALL.iter().filter(|reason| !used.contains(reason.name()));
     assert_none(&unused.map(Reason::to_string).collect::<Vec<_>>(), "no code has this reason");
 }
