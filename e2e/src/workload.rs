@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::str::FromStr;
 
 use anyhow::{Context, Error, Result, bail};
@@ -29,14 +29,18 @@ pub struct ClientIdentities {
 
 impl ClientIdentities {
     /// Creates both. Adds the clients' CA to the trusted CAs of the cluster, and the clients to its super users. The
-    /// settings must end with the certificate `node`, as `kraftlet new-cluster` writes them.
+    /// nodes are named there too, so that `client.properties` stays with the listener for clients. The settings must end
+    /// with the certificate `node`, as `kraftlet new-cluster` writes them.
     pub fn make(cluster: &TestCluster) -> Result<Self> {
         let identities = Self { folder: cluster.folder.clone() };
         cluster.create_other_cluster("clients")?;
         cluster.create_other_cluster("next")?;
         let trust = identities.ca_folder("clients").join("ca.crt");
         cluster.edit_settings(|text| {
-            format!("{text}    trust: [\"{}\"]\nsuperUsers: [\"User:CN=clients-node\"]\n", trust.display())
+            format!(
+                "{text}    trust: [\"{}\"]\nsuperUsers: [\"User:CN=clients-node\", \"User:CN=demo-node\"]\n",
+                trust.display()
+            )
         })?;
         Ok(identities)
     }
@@ -131,10 +135,20 @@ pub struct WorkloadSummary {
 impl Workload {
     /// Starts the clients, and waits until they have found a leader of the quorum.
     pub fn start(cluster: &TestCluster, properties: &Path, records_per_second: u32) -> Result<Self> {
+        Self::on_topic(cluster, cluster.release.program("LoadClient"), properties, TOPIC, records_per_second)
+    }
+
+    /// As [`Self::start`], beside other clients. `command` runs `LoadClient`.
+    pub fn on_topic(
+        cluster: &TestCluster,
+        mut command: Command,
+        properties: &Path,
+        topic: &str,
+        records_per_second: u32,
+    ) -> Result<Self> {
         let [event_file, summary_file, log] =
-            ["load.tsv", "load.out", "load.log"].map(|name| cluster.folder.join(name));
-        let mut command = cluster.release.program("LoadClient");
-        command.arg(properties).args([TOPIC, &records_per_second.to_string()]).arg(&event_file);
+            ["tsv", "out", "log"].map(|kind| cluster.folder.join(format!("{topic}.{kind}")));
+        command.arg(properties).args([topic, &records_per_second.to_string()]).arg(&event_file);
         command.stdin(Stdio::null()).stdout(append_to(&summary_file)?).stderr(append_to(&log)?);
         let process = ChildProcess::spawn("the clients", &mut command, &log)?;
         let workload = Self { process, event_file, summary_file };

@@ -1,6 +1,7 @@
 //! The specification of a node's certificate: names, key algorithm and lifetime.
 
 use std::collections::BTreeSet;
+use std::slice;
 use std::time::Duration;
 
 use crate::base::{HasReason, Reason, ReportedError};
@@ -22,6 +23,7 @@ pub struct LeafSpec {
     /// The trust anchors in addition to those of the source.
     pub further_anchors: Vec<Certificate>,
     uses_truststore: bool,
+    is_between_nodes: bool,
 }
 
 impl LeafSpec {
@@ -35,6 +37,8 @@ impl LeafSpec {
             .map_err(|error| ReportedError::new(error.reason(), error))?;
         let mut usual = Self::new(&certificate.common_name, hosts, certificate.key_algorithm, certificate.lifetime)?;
         usual.uses_truststore = cluster.uses_truststore(&certificate.name);
+        let mut between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
+        usual.is_between_nodes = between_nodes.any(|one| one.certificate.as_ref() == Some(&certificate.name));
         for host in cluster::service_names(cluster, node, certificate) {
             if !usual.hosts.contains(&host) && !usual.optional_hosts.contains(&host) {
                 usual.optional_hosts.push(host);
@@ -85,6 +89,7 @@ impl LeafSpec {
             with_internal_names: None,
             further_anchors: Vec::new(),
             uses_truststore: true,
+            is_between_nodes: false,
         })
     }
 
@@ -149,6 +154,27 @@ impl LeafSpec {
         let leaf = chain.iter().find(|certificate| !certificate.is_ca())?;
         let issuer = chain.iter().find(|certificate| certificate.is_ca() && leaf.names_as_issuer(certificate))?;
         (!self.uses_truststore).then(|| vec![issuer.clone()])
+    }
+
+    /// If `trust` has a CA with the name of the nodes' issuer, that issuer takes the place of the source's CAs above it.
+    /// Some issuers of cert-manager always name their root, below which other CAs could issue a node.
+    pub(crate) fn without_roots(&self, chain: &[Certificate], mut of_source: Vec<Certificate>) -> Vec<Certificate> {
+        let Some(leaf) = chain.iter().find(|certificate| !certificate.is_ca()) else { return of_source };
+        if !self.is_between_nodes || !self.further_anchors.iter().any(|ca| leaf.names_as_issuer(ca)) {
+            return of_source;
+        }
+
+        // A renewed issuer may have another key than the one in `trust`.
+        let known = [self.further_anchors.as_slice(), chain, &of_source].concat();
+        let mut intermediates = known.iter().filter(|ca| ca.is_ca() && !ca.is_self_issued());
+        let Some(issuer) = intermediates.find(|ca| pki::is_anchored(leaf, &[], slice::from_ref(ca))) else {
+            return of_source;
+        };
+
+        let issuer_and_roots = pki::with_roots(slice::from_ref(issuer), &known);
+        of_source.retain(|anchor| !issuer_and_roots.contains(anchor));
+        of_source.push(issuer.clone());
+        of_source
     }
 
     pub fn all_anchors(&self, mut of_source: Vec<Certificate>) -> Vec<Certificate> {

@@ -8,11 +8,18 @@ use std::collections::BTreeMap;
 use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::truststore_check::subject_or_fingerprint;
-use crate::cluster::{Authorizer, CertificateConfig, ClientAuth, Cluster, Listener, SecurityProtocol};
+use crate::cluster::{
+    Authorizer, CertificateConfig, ClientAuth, Cluster, ConfiguredSource, Listener, PropertyLine, SecurityProtocol,
+    demoted_principals,
+};
 use crate::pki::Certificate;
 
-/// `bundles` has the certificates of this node by their names.
-pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &CertificateBundle>) -> Vec<Finding> {
+/// `lines` are the properties of this node, and `bundles` has its certificates by their names.
+pub fn node_trust_warnings(
+    cluster: &Cluster,
+    lines: &[PropertyLine],
+    bundles: &BTreeMap<&str, &CertificateBundle>,
+) -> Vec<Finding> {
     let between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
     let of_nodes: Vec<&CertificateConfig> =
         between_nodes.filter_map(|listener| cluster.certificate(listener)).collect();
@@ -26,9 +33,11 @@ pub fn node_trust_warnings(cluster: &Cluster, bundles: &BTreeMap<&str, &Certific
         let has_trust_of_nodes = of_nodes.iter().any(|of_node| {
             of_node.source == certificate.source && of_node.trust_anchor_files == certificate.trust_anchor_files
         });
+        let has_super_users =
+            !cluster.super_users.is_empty() || demoted_principals(cluster, listener, lines).is_empty();
         let warning = if has_trust_of_nodes {
-            anchor_warning(&certificate.name, bundle).or_else(|| added_anchor_warning(certificate, bundle))
-        } else if cluster.authorizer == Authorizer::Standard {
+            anchor_warning(certificate, bundle).or_else(|| added_anchor_warning(certificate, bundle))
+        } else if cluster.authorizer == Authorizer::Standard && has_super_users {
             let foreign = bundle.anchors().iter().find(|anchor| !node_anchors.contains(anchor));
             foreign.map(|anchor| listener_warning(listener, anchor))
         } else {
@@ -45,12 +54,21 @@ fn takes_super_users_by_subject(listener: &Listener) -> bool {
         && listener.allows_super_users
 }
 
-fn anchor_warning(name: &str, bundle: &CertificateBundle) -> Option<Finding> {
+fn anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -> Option<Finding> {
     let anchor = subject_or_fingerprint(anchor_above_issuer(bundle)?);
     let issuer = bundle.leaf().issuer().replace(char::is_control, " ");
+    let name = &certificate.name;
+    let want = if certificate.is_from_signer() {
+        "the annotation kraftlet.dev/anchors=issuer on the Secret of your CA, and then kubectl kraftlet rotate-ca"
+            .to_owned()
+    } else if matches!(certificate.source, ConfiguredSource::LocalCa(_)) {
+        "only the issuer in ca.crt".to_owned()
+    } else {
+        format!("the issuer, and no CA above it, in the files of certificates.{name}.trust")
+    };
     let message = format!(
         "certificate {name}: trust anchor {anchor} is above the nodes' issuer {issuer}, so every CA below it can issue \
-         a node; want only the issuer as a trust anchor"
+         a node; want {want}"
     );
     Some(Finding::warning(Reason::TrustAnchorAboveIssuer, message))
 }
@@ -139,7 +157,7 @@ mod tests {
                  certificates: {{node: {{trust: {trust}}}}}\n"
             );
             let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
-            let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node)]));
+            let found = node_trust_warnings(&cluster, &[], &BTreeMap::from([("node", node)]));
             assert_eq!(Vec::from_iter(found.iter().map(|finding| finding.reason)), want, "{trust}");
         }
     }
@@ -151,21 +169,23 @@ mod tests {
         let leaf = issuer.sign(testing::leaf_params("node", &["a"]));
         let narrow = bundle(&[&leaf, &issuer], &[&issuer]);
         let wide = bundle(&[&leaf, &issuer], &[&issuer, &root]);
-        for (node, clients, listener, want) in [
-            (&wide, &wide, "certificate: node", &[Reason::TrustAnchorAboveIssuer][..]),
-            (&narrow, &wide, "certificate: clients", &[Reason::SuperUsersFromOtherCa]),
-            (&narrow, &narrow, "certificate: clients", &[]),
-            (&narrow, &wide, "certificate: clients, allowSuperUsers: false", &[]),
-            (&narrow, &wide, "certificate: clients, clientAuth: none", &[]),
+        for (node, clients, listener, super_users, want) in [
+            (&wide, &wide, "certificate: node", "", &[Reason::TrustAnchorAboveIssuer][..]),
+            (&narrow, &wide, "certificate: clients", "'User:CN=admin'", &[Reason::SuperUsersFromOtherCa]),
+            (&narrow, &wide, "certificate: clients", "", &[]),
+            (&narrow, &narrow, "certificate: clients", "'User:CN=admin'", &[]),
+            (&narrow, &wide, "certificate: clients, allowSuperUsers: false", "'User:CN=admin'", &[]),
+            (&narrow, &wide, "certificate: clients, clientAuth: none", "'User:CN=admin'", &[]),
         ] {
             let settings = format!(
                 "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: a\nkafkaVersion: 4.4.0\n\
                  clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\npools: [{{statefulSet: a, roles: [broker, controller], replicas: 1}}]\n\
                  certificates: {{clients: {{}}}}\nlisteners: [{{name: A, port: 1, for: [controllers]}}, \
-                 {{name: B, port: 2, for: [brokers]}}, {{name: C, port: 3, for: [clients], {listener}}}]\n"
+                 {{name: B, port: 2, for: [brokers]}}, {{name: C, port: 3, for: [clients], {listener}}}]\n\
+                 superUsers: [{super_users}]\n"
             );
             let cluster = cluster::parse_settings("cluster.yaml", settings.as_bytes()).unwrap();
-            let found = node_trust_warnings(&cluster, &BTreeMap::from([("node", node), ("clients", clients)]));
+            let found = node_trust_warnings(&cluster, &[], &BTreeMap::from([("node", node), ("clients", clients)]));
             assert_eq!(Vec::from_iter(found.iter().map(|finding| finding.reason)), want, "{listener}");
         }
     }

@@ -274,7 +274,9 @@ fn listener_of_tools<'a>(
     let Some(for_clients) = cluster.listeners.iter().find(|listener| listener.is_for_clients()) else {
         return Some(for_brokers);
     };
-    let is_mapped = !for_clients.allows_super_users || principal_mapping::has_rules(server_lines, for_clients);
+    let is_mapped = !for_clients.allows_super_users
+        || principal_mapping::has_rules(server_lines, for_clients)
+        || !principal_mapping::demoted_principals(cluster, for_clients, server_lines).is_empty();
     let external_names = cluster.certificate(for_clients).and_then(|one| external_names(cluster, node, one));
     if for_clients.security_protocol == SecurityProtocol::Ssl && external_names.is_some() {
         return Some(for_brokers);

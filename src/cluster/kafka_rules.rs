@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::{Finding, Reason};
 use crate::cluster::pool::ProcessRoles;
-use crate::cluster::property_line::PropertyLine;
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::record_keys::is_misspelt_for_records;
 use crate::cluster::{finding, schema_check};
 use crate::kafka;
@@ -170,7 +170,10 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
     let protocols = lines.iter().filter(|line| line.key == "listener.security.protocol.map");
     let listeners = protocols.flat_map(|line| line.value.split(',')).filter_map(|entry| Some(entry.split_once(':')?.0));
     let listeners: Vec<&str> = listeners.collect();
-    lines.iter().filter_map(move |line| {
+    // kraftlet sets this key for every release, in case that the image is newer.
+    let is_precaution =
+        |line: &PropertyLine| line.origin == PropertyOrigin::Default && line.key.ends_with(".jwt.validator.class");
+    lines.iter().filter(move |line| !is_precaution(line)).filter_map(move |line| {
         let mut effect = effect_of_unknown_listener(&line.key, &listeners)
             .unwrap_or_else(|| kafka::config_line_effect(version, &line.key, &line.value));
         if effect == ConfigLineEffect::Unknown && is_misspelt_for_records(&line.key, &effect) {
@@ -214,8 +217,6 @@ fn effect_of_unknown_listener(key: &str, listeners: &[&str]) -> Option<ConfigLin
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    use crate::cluster::property_line::PropertyOrigin;
 
     const COMBINED: &str = "node.id=1 process.roles=broker,controller log.dirs=/d controller.quorum.voters=1@a:9093 \
         listeners=C://:9093,B://:9092 advertised.listeners=B://a:9092 controller.listener.names=C \

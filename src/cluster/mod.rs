@@ -36,6 +36,7 @@ mod value_rules;
 mod password_references;
 mod security_rules;
 mod token_rules;
+mod login_findings;
 mod access_rules;
 mod denied_clients;
 mod topology_rules;
@@ -86,15 +87,20 @@ pub use listener_settings::{ClientAuth, SecurityProtocol};
 pub use live_properties::{
     LiveValue, WantedProperties, WantedValue, keys_without_restart, live_revision, may_forget_retention,
 };
+pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};
-pub use password_references::{password_reference_findings, referenced_passwords};
+pub use password_references::{
+    has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, referenced_passwords,
+};
 pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
 pub use pool::{Pool, ProcessRoles};
 pub use pool_size::{PoolSize, REQUEST_LIFETIME, ScaleDownPolicy, ScaleDownRequest};
-pub use principal_mapping::{BUILDER_KEY, RULES_KEY, has_own_builder, has_rules, is_node_subject, listener_value};
+pub use principal_mapping::{
+    BUILDER_KEY, RULES_KEY, demoted_principals, has_own_builder, has_rules, is_node_subject, listener_value,
+};
 pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
 pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
@@ -123,6 +129,6 @@ pub use ssl_engine::{
     report_path,
 };
 pub use template::{Template, TemplateError, TemplateVariable};
-pub use token_rules::{JWKS_KEY, unsecured_token_findings};
+pub use token_rules::JWKS_KEY;
 pub use topology_rules::design_warnings;
 pub use typography::stray_character;

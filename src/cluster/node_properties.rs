@@ -47,12 +47,12 @@ pub fn node_properties(
     violations.extend(kafka_rules::rejected_properties(&properties.lines, version, cluster.strict_properties));
     check.findings.extend(violations.iter().map(|message| property_refusal(message)));
     value_rules::check_values(&mut check);
-    token_rules::check_tokens(&mut check);
     security_rules::check_security(&mut check);
     // A newer release may accept what the known ones reject.
     if !version.is_known() {
         check.findings.iter_mut().for_each(|finding| finding.severity = Severity::Warning);
     }
+    token_rules::check_tokens(&mut check);
     security_rules::check_authorizer(&mut check);
     topology_rules::check_replication(&mut check);
     let mut findings = check.findings;
@@ -110,16 +110,20 @@ pub(crate) fn new_cluster_warnings(lines: &[PropertyLine], cluster: &Cluster) ->
     misspelt.iter().map(|message| format!("{INIT_WILL_REFUSE}in a new cluster, {message}")).collect()
 }
 
-/// The messages with which `init` would refuse the first pod of a pool, unless one of its files replaces a line.
+/// Why `init` would refuse the first pod of a pool, or close a login, unless one of its files has another line.
 pub(crate) fn pool_refusals(
     cluster: &Cluster,
     pool: &Pool,
     namespace: &str,
     variable_lines: Vec<PropertyLine>,
 ) -> Vec<String> {
+    let refuse = |message: &str| format!("init would refuse the next pod: {message}");
     match check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties) {
-        Some(Ok(checked)) => checked.findings.into_iter().filter(Finding::is_refusal).map(|one| one.message).collect(),
-        Some(Err(error)) => vec![error.to_string()],
+        Some(Ok(checked)) => {
+            let refusals = checked.findings.iter().filter(|one| one.is_refusal()).map(|one| refuse(&one.message));
+            refusals.chain(token_rules::token_defects(cluster.kafka_version, &checked.properties)).collect()
+        }
+        Some(Err(error)) => vec![refuse(&error.to_string())],
         None => Vec::new(),
     }
 }
@@ -162,5 +166,6 @@ fn merged_properties(
     let super_users = derived_properties::super_users(cluster);
     lines.extend(principal_mapping::mapping_lines(cluster, context.node, &super_users, &user_lines));
     lines.extend(plugin_clients::tiered_storage_lines(cluster, context, &user_lines));
+    lines.extend(token_rules::default_lines(cluster, &[lines.as_slice(), &user_lines].concat()));
     Ok(server_properties::merge_properties(context.run_folder, lines, user_lines))
 }

@@ -2,15 +2,22 @@
 //!
 //! Kafka keeps a reference that it cannot resolve (`ConfigTransformer`). Its text, which is no secret, is then the password.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::base::{Finding, Reason};
+use crate::cluster::listener::Listener;
+use crate::cluster::listener_settings::SaslMechanism;
+use crate::cluster::model::Cluster;
 use crate::cluster::property_check::property_warning;
 use crate::cluster::property_keys::references_in;
+use crate::kafka::JaasEntry;
 
 /// An option `user_NAME` of a JAAS line.
 pub struct ReferencedPassword<'a> {
     pub user: &'a str,
+    /// The password, without its quotes.
+    pub text: &'a str,
     /// The provider of each reference, with its `path:key`.
     pub references: Vec<(&'a str, &'a str)>,
     /// The whole option in the line.
@@ -18,7 +25,7 @@ pub struct ReferencedPassword<'a> {
 }
 
 /// A warning for each property with such a user.
-pub fn password_reference_findings<'a>(properties: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Finding> {
+pub(super) fn password_reference_findings<'a>(properties: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, value) in properties {
         if !referenced_passwords(key, value).is_empty() {
@@ -30,6 +37,64 @@ pub fn password_reference_findings<'a>(properties: impl Iterator<Item = (&'a str
         }
     }
     findings
+}
+
+/// A warning for each user whose password is a placeholder.
+pub fn placeholder_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (key, line) in properties {
+        for password in referenced_passwords(key, line) {
+            if is_placeholder(password.text, |name| has_provider(properties, name)) {
+                let message = format!(
+                    "{key}: the password of user {} is a placeholder, so anybody can log in with its text; want a real \
+                     password, or its config provider in the properties",
+                    password.user
+                );
+                findings.push(property_warning(Reason::PasswordIsPlaceholder, &message));
+            }
+        }
+    }
+    findings
+}
+
+/// Whether the whole password is `$(NAME)`, `${NAME}`, or a reference that no config provider resolves.
+pub fn is_placeholder(password: &str, has_provider: impl Fn(&str) -> bool) -> bool {
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    let between = |open: &str, close: char| password.strip_prefix(open)?.strip_suffix(close);
+
+    let Some(inner) = between("${", '}') else { return between("$(", ')').is_some_and(is_name) };
+    match inner.split_once(':') {
+        Some((provider, place)) => is_name(provider) && !place.contains('}') && !has_provider(provider),
+        None => is_name(inner),
+    }
+}
+
+/// Kafka does not trim the names in the list (AbstractConfig.instantiateConfigProviders).
+pub fn has_provider(properties: &BTreeMap<&str, &str>, name: &str) -> bool {
+    let is_listed =
+        properties.get("config.providers").is_some_and(|list| list.trim().split(',').any(|one| one == name));
+    is_listed && properties.contains_key(format!("config.providers.{name}.class").as_str())
+}
+
+/// Whether nodes or agents may log in as this `user` of the JAAS `line` with this `key`.
+pub fn is_login_of_cluster(cluster: &Cluster, key: &str, line: &str, user: &str) -> bool {
+    let has_key = |listener: &&Listener| listener.mechanism_key(SaslMechanism::Plain, "sasl.jaas.config") == key;
+    let Some(listener) = cluster.listeners.iter().filter(|one| one.is_between_nodes()).find(has_key) else {
+        return false;
+    };
+
+    let mut of_agent = cluster.agent.sasl.iter();
+    if of_agent.any(|login| login.mechanism == SaslMechanism::Plain && login.username == user) {
+        return true;
+    }
+    if listener.sasl_mechanisms.first() != Some(&SaslMechanism::Plain) {
+        return false;
+    }
+
+    // Dedicated brokers log in at a controller with a line of their own, which is unknown there.
+    let has_other_lines = listener.is_for_controllers() && cluster.pools.iter().any(|pool| !pool.roles.is_controller());
+    let Ok(entry) = JaasEntry::parse(line) else { return true };
+    has_other_lines || entry.option("username").is_some_and(|name| name == user || name.contains("${"))
 }
 
 /// This does not use `JaasEntry`, because a line with unquoted references is valid only after Kafka has resolved them.
@@ -48,19 +113,19 @@ pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassw
         let (value, following) = split_value(after.trim_start());
         rest = following;
 
+        let text = value.trim_matches(['"', '\'']);
         let references = Vec::from_iter(references_in(value));
         if let Some(user) = name.trim_matches(['"', '\'']).strip_prefix("user_")
-            && (!references.is_empty() || names_variable(value))
+            && (!references.is_empty() || names_variable(text))
         {
-            passwords.push(ReferencedPassword { user, references, span: start..line.len() - rest.len() });
+            passwords.push(ReferencedPassword { user, text, references, span: start..line.len() - rest.len() });
         }
     }
     passwords
 }
 
 /// Kafka expands neither form. The kubelet keeps `$(NAME)` if no earlier variable has that name.
-fn names_variable(value: &str) -> bool {
-    let password = value.trim_matches(['"', '\'']);
+fn names_variable(password: &str) -> bool {
     [("${", '}'), ("$(", ')')].iter().any(|(open, close)| password.starts_with(open) && password.ends_with(*close))
 }
 
@@ -90,6 +155,17 @@ mod tests {
         let line = format!("a.B required {options};");
         let found = referenced_passwords("plain.sasl.jaas.config", &line);
         assert_eq!(Vec::from_iter(found.into_iter().map(|one| &line[one.span])), want, "{line}");
+    }
+
+    #[test]
+    fn only_a_whole_variable_is_a_placeholder() {
+        let check = |password| is_placeholder(password, |name| name == "dir");
+        for password in ["$(A_1)", "${a.b}", "${A:-default}", "${env:A}", "${file:/a b:c}"] {
+            assert!(check(password), "{password}");
+        }
+        for password in ["", "$A", "a$(B)", "$(a)b$(c)", "$(x!9#)", "${a:b}c${d:e}", "${dir:/a:b}", "${}"] {
+            assert!(!check(password), "{password}");
+        }
     }
 
     #[test]

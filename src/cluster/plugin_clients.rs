@@ -9,6 +9,7 @@ use std::path::Path;
 use crate::cluster::derived_properties::{RenderContext, store_lines};
 use crate::cluster::listener_settings::ClientAuth;
 use crate::cluster::model::Cluster;
+use crate::cluster::principal_mapping::LISTENER_KEY;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::ReloadSetting;
 use crate::cluster::ssl_engine::ENGINE_CLASS;
@@ -23,8 +24,6 @@ pub struct UnreloadedClient<'a> {
 }
 
 pub(crate) const ENGINE_KEY: &str = "ssl.engine.factory.class";
-
-pub(super) const LISTENER_KEY: &str = "remote.log.metadata.manager.listener.name";
 
 const TOPIC_BASED_MANAGER: &str =
     "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager";

@@ -3,8 +3,11 @@
 //! `super.users` applies to all listeners, and only the principal of a subject can differ between them. Kafka takes the
 //! first rule that matches (SslPrincipalMapper). So the users' rules still apply to all other subjects.
 
+use std::collections::BTreeSet;
+
+use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::listener::Listener;
-use crate::cluster::listener_settings::SecurityProtocol;
+use crate::cluster::listener_settings::{ClientAuth, SecurityProtocol};
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::Authorizer;
@@ -14,6 +17,9 @@ pub const RULES_KEY: &str = "ssl.principal.mapping.rules";
 pub const BUILDER_KEY: &str = "principal.builder.class";
 
 pub(crate) const DEFAULT_BUILDER: &str = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+
+/// The listener at which the brokers' own clients for tiered storage connect.
+pub(super) const LISTENER_KEY: &str = "remote.log.metadata.manager.listener.name";
 
 /// The rules of each listener that needs any. `user_lines` have increasing precedence.
 pub(super) fn mapping_lines(
@@ -30,8 +36,12 @@ pub(super) fn mapping_lines(
     // With SASL, Kafka takes the principal from the login.
     for listener in cluster.listeners_of(node).filter(|listener| listener.security_protocol == SecurityProtocol::Ssl) {
         let user_rules = listener_value(user_lines, listener, RULES_KEY);
+        let demoted = demoted_principals(cluster, listener, user_lines);
         let mut rules: Vec<String> = if !listener.allows_super_users {
             names.iter().map(|name| demoting_rule(name, user_rules.is_some())).collect()
+        } else if !demoted.is_empty() {
+            let names = demoted.iter().filter_map(|principal| principal.strip_prefix("User:"));
+            names.map(|name| node_demoting_rule(name, user_rules.is_some())).collect()
         } else if listener.is_between_nodes() && user_rules.is_some() {
             names
                 .iter()
@@ -45,6 +55,29 @@ pub(super) fn mapping_lines(
         lines.push(PropertyLine::new(listener.property_key(RULES_KEY), rules.join(","), PropertyOrigin::Derived));
     }
     lines
+}
+
+/// The principals of the nodes, if the listener is for clients alone and may trust a further CA, which could issue them.
+/// Those that `superUsers` names stay super users.
+pub fn demoted_principals(cluster: &Cluster, listener: &Listener, lines: &[PropertyLine]) -> Vec<String> {
+    let Some(certificate) = cluster.certificate(listener) else { return Vec::new() };
+    let between_nodes = cluster.listeners.iter().filter(|one| one.is_between_nodes());
+    let of_nodes = Vec::from_iter(between_nodes.filter_map(|one| cluster.certificate(one)));
+
+    let may_trust_further_ca =
+        !certificate.trust_anchor_files.is_empty() || !of_nodes.iter().any(|one| one.has_issuer_of(certificate));
+    let is_for_storage =
+        listener_value(lines, listener, LISTENER_KEY).is_some_and(|name| name.eq_ignore_ascii_case(&listener.name));
+    let applies_rules = cluster.authorizer != Authorizer::None
+        && listener.security_protocol == SecurityProtocol::Ssl
+        && listener.client_auth != ClientAuth::None
+        && !has_own_builder(lines, listener);
+    if listener.is_between_nodes() || is_for_storage || !may_trust_further_ca || !applies_rules {
+        return Vec::new();
+    }
+
+    let principals = BTreeSet::from_iter(of_nodes.into_iter().map(CertificateConfig::principal));
+    principals.into_iter().filter(|principal| !cluster.super_users.contains(principal)).collect()
 }
 
 /// A message for each listener without super users whose rules a class of the user could ignore.
@@ -119,6 +152,14 @@ fn demoting_rule(name: &str, has_user_rules: bool) -> String {
     let name = escaped(name);
     let pattern = if has_user_rules { format!("(?isu)^(.*{name}.*)$") } else { format!("^({name})$") };
     format!("RULE:{pattern}/unprivileged:$1/")
+}
+
+/// The user has not asked for this rule, so it spares a client whose name only begins like that of the nodes.
+fn node_demoting_rule(name: &str, has_user_rules: bool) -> String {
+    if !has_user_rules {
+        return demoting_rule(name, false);
+    }
+    format!(r"RULE:(?isu)^(.*{}(?![\w-]).*)$/unprivileged:$1/", escaped(name))
 }
 
 /// A pattern that matches this text. A slash would end the pattern of a rule.

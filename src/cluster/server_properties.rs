@@ -34,6 +34,11 @@ impl ServerProperties {
         merge_properties(Path::new(""), Vec::new(), lines)
     }
 
+    /// The value of each key, with the passwords instead of the references to them.
+    pub fn values(&self) -> BTreeMap<&str, &str> {
+        self.lines.iter().chain(&self.secrets).map(|line| (line.key.as_str(), line.value.as_str())).collect()
+    }
+
     /// The line from which Kafka takes the value of this key. Of the units of a duration, the smallest one wins.
     pub(crate) fn line_in_use(&self, key: &str) -> Option<&PropertyLine> {
         let keys = keys_in_all_units(smallest_unit_key(key));

@@ -1,10 +1,14 @@
-//! Checks that each OAUTHBEARER listener starts, and that it verifies the signatures of tokens.
+//! Makes each OAUTHBEARER listener verify the signatures of tokens, or else reject all. Checks that it starts.
 //!
 //! Only Kafka's own classes are judged. The case `kafka/token-rules` compares the rules with real releases.
 
-use crate::base::{Finding, Reason};
-use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal, property_warning};
+use crate::base::{Finding, Reason, Severity};
+use crate::cluster::listener_settings::SaslMechanism;
+use crate::cluster::model::Cluster;
+use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warning};
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::security_rules::{JAAS_KEY, OAUTH_MODULE, VALIDATOR_KEY, is_misspelt};
+use crate::cluster::server_properties::ServerProperties;
 use crate::kafka::{JaasEntry, KafkaVersion};
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
@@ -13,6 +17,8 @@ const HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerV
 const OLD_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler";
 const BROKER_VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator";
 const UNSECURED_HANDLER: &str = ".OAuthBearerUnsecuredValidatorCallbackHandler";
+/// Kafka's handler for Kerberos. It does not support the callback for tokens, so every such login fails.
+const CLOSING_HANDLER: &str = "org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler";
 
 pub const JWKS_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWT_VALIDATOR_KEY: &str = "sasl.oauthbearer.jwt.validator.class";
@@ -37,36 +43,64 @@ enum JwtValidator {
     Misspelt,
 }
 
+/// The classes that users have not named. `lines` have increasing precedence.
+pub(super) fn default_lines(cluster: &Cluster, lines: &[PropertyLine]) -> Vec<PropertyLine> {
+    let lookup = |key: &str| lines.iter().rfind(|line| line.key == key).map(|line| line.value.trim());
+
+    let mut defaults = Vec::new();
+    for listener in token_listeners(Some(cluster.kafka_version), &lookup) {
+        let is_login_of_nodes = cluster.listener(listener.name).is_some_and(|one| {
+            one.is_between_nodes() && one.sasl_mechanisms.first() == Some(&SaslMechanism::OauthBearer)
+        });
+        let Some(handler) = listener.handler().or(listener.default_handler(is_login_of_nodes)) else { continue };
+        defaults.push(PropertyLine::new(listener.handler_key(), handler, PropertyOrigin::Default));
+
+        // Only 4.1.0 and 4.1.1 need it (CVE-2026-33557), but an image may be newer than `kafkaVersion`.
+        let has_keys = listener.value(JWKS_KEY).is_some();
+        if handler == HANDLER && has_keys && listener.listener_value(JWT_VALIDATOR_KEY).is_none() {
+            let key = listener.key(JWT_VALIDATOR_KEY);
+            defaults.push(PropertyLine::new(key, BROKER_VALIDATOR, PropertyOrigin::Default));
+        }
+    }
+    defaults.retain(|line| lookup(&line.key).is_none());
+    defaults
+}
+
 pub(crate) fn check_tokens(check: &mut PropertyCheck<'_>) {
-    let sees_all = check.unseen != UnseenInputs::Properties;
-    let doubt = if sees_all { "" } else { ", unless the pod's variables or files have it" };
+    let version = check.cluster.kafka_version;
     let lookup = |key: &str| check.value(key);
 
     let mut findings = Vec::new();
-    for listener in token_listeners(Some(check.cluster.kafka_version), &lookup) {
-        findings.extend(listener.unsigned_finding(doubt));
-
-        for want in listener.wants_for_start() {
-            let message = format!(
-                "Kafka {} does not start with listener {}; want {want}{doubt}",
-                check.cluster.kafka_version, listener.name
-            );
-            findings.push(if sees_all {
-                property_refusal(&message)
-            } else {
-                property_warning(Reason::PropertiesInvalid, &message)
-            });
+    for listener in token_listeners(Some(version), &lookup) {
+        findings.extend(listener.findings(version));
+    }
+    if check.unseen == UnseenInputs::Properties {
+        for finding in &mut findings {
+            finding.severity = Severity::Warning;
+            finding.message.push_str(", unless the pod's variables or files have it");
         }
     }
     check.findings.extend(findings);
 }
 
-/// A finding for each listener that accepts tokens without a signature, with which anybody can be any user (KIP-255).
-pub fn unsecured_token_findings<'a>(
+/// Why a node with only these properties would accept unsigned tokens by mistake, reject all tokens, or not start.
+pub(super) fn token_defects(version: KafkaVersion, properties: &ServerProperties) -> Vec<String> {
+    let values = properties.values();
+    let lookup = |key: &str| values.get(key).map(|value| value.trim());
+
+    let listeners = token_listeners(Some(version), &lookup);
+    let findings = listeners.iter().flat_map(|listener| listener.findings(version));
+    let defects = findings.filter(|finding| finding.is_refusal() || finding.reason == Reason::TokenLoginClosed);
+    defects.map(|finding| finding.message).collect()
+}
+
+/// A finding for each listener that rejects all tokens, or accepts them without a signature (KIP-255).
+pub(super) fn unverified_token_findings<'a>(
     release: Option<KafkaVersion>,
     value: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<Finding> {
-    token_listeners(release, &value).iter().filter_map(|listener| listener.unsigned_finding("")).collect()
+    let listeners = token_listeners(release, &value);
+    listeners.iter().filter_map(|listener| listener.unsigned_finding().or(listener.closed_finding())).collect()
 }
 
 fn token_listeners<'a, 'b>(
@@ -89,16 +123,58 @@ fn token_listeners<'a, 'b>(
 }
 
 impl<'a> TokenListener<'a, '_> {
-    /// `doubt` ends the message.
-    fn unsigned_finding(&self, doubt: &str) -> Option<Finding> {
-        let handler = self.mechanism_value(VALIDATOR_KEY);
+    /// `None` if either handler would reject the nodes. Without a class for their login, they send unsigned tokens.
+    fn default_handler(&self, is_login_of_nodes: bool) -> Option<&'static str> {
+        let can_verify = self.missing_keys().is_empty();
+        if is_login_of_nodes && !(can_verify && self.has_login_class()) {
+            return None;
+        }
+        Some(if can_verify { HANDLER } else { CLOSING_HANDLER })
+    }
+
+    /// The messages do not name the release, so that the webhook can compare those of two releases.
+    fn findings(&self, version: KafkaVersion) -> Vec<Finding> {
+        let mut findings = Vec::from_iter(self.closed_finding());
+
+        if let Some(mut finding) = self.unsigned_finding() {
+            if !self.has_unsecured_handler() {
+                finding.severity = Severity::Refusal;
+            }
+            findings.push(finding);
+        }
+
+        for want in self.wants_for_start() {
+            let message = format!("Kafka does not start with listener {}; want {want}", self.name);
+            let mut finding = property_warning(Reason::PropertiesInvalid, &message);
+            // A newer release may accept what the known ones reject.
+            if version.is_known() {
+                finding.severity = Severity::Refusal;
+            }
+            findings.push(finding);
+        }
+        findings
+    }
+
+    fn closed_finding(&self) -> Option<Finding> {
+        if self.handler() != Some(CLOSING_HANDLER) {
+            return None;
+        }
+        let message = format!(
+            "listener {} rejects all OAUTHBEARER tokens, because it cannot verify them; want {}",
+            self.name,
+            self.missing_keys().first().unwrap_or(&self.handler_key())
+        );
+        Some(property_warning(Reason::TokenLoginClosed, &message))
+    }
+
+    fn unsigned_finding(&self) -> Option<Finding> {
         let validator = self.jwt_validator();
         let is_default = validator == Some(JwtValidator::Default);
         // CVE-2026-33557.
         let ignores_keys = self.release.is_some_and(|release| release.is_patch_before(4, 1, 2));
 
-        let want = if handler.is_none_or(|class| class.ends_with(UNSECURED_HANDLER)) {
-            format!("a validator in {}", self.key(&format!("oauthbearer.{VALIDATOR_KEY}")))
+        let want = if self.handler().is_none() || self.has_unsecured_handler() {
+            format!("a validator in {}", self.handler_key())
         } else if validator == Some(JwtValidator::Client) || (is_default && ignores_keys) {
             format!("{}={BROKER_VALIDATOR}", self.key(JWT_VALIDATOR_KEY))
         } else if self.value(JWKS_KEY).is_none() && self.starts_without_keys() {
@@ -108,7 +184,7 @@ impl<'a> TokenListener<'a, '_> {
         };
 
         let message = format!(
-            "listener {} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user; want {want}{doubt}",
+            "listener {} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user; want {want}",
             self.name
         );
         Some(property_warning(Reason::UnsignedTokensAccepted, &message))
@@ -127,11 +203,16 @@ impl<'a> TokenListener<'a, '_> {
         if self.lacks_own_login() {
             wants.push("the option unsecuredLoginStringClaim_sub=\"unused\" in its JAAS line".to_owned());
         }
-        if matches!(self.jwt_validator(), None | Some(JwtValidator::Client)) {
-            return wants;
+        if !matches!(self.jwt_validator(), None | Some(JwtValidator::Client)) && !self.starts_without_keys() {
+            wants.extend(self.missing_keys());
         }
+        wants
+    }
 
-        if self.value(JWKS_KEY).is_none() && !self.starts_without_keys() {
+    /// The keys that Kafka's own validator needs, and does not have.
+    fn missing_keys(&self) -> Vec<String> {
+        let mut wants = Vec::new();
+        if self.value(JWKS_KEY).is_none() {
             wants.push(self.key(JWKS_KEY));
         }
         // CVE-2026-110952.
@@ -145,8 +226,12 @@ impl<'a> TokenListener<'a, '_> {
         wants
     }
 
+    fn has_unsecured_handler(&self) -> bool {
+        self.handler().is_some_and(|class| class.ends_with(UNSECURED_HANDLER))
+    }
+
     fn has_wrong_handler(&self) -> bool {
-        match self.mechanism_value(VALIDATOR_KEY) {
+        match self.handler() {
             None | Some(HANDLER) => false,
             Some(OLD_HANDLER) => self.is_at_least(4, 0),
             Some(class) => {
@@ -158,14 +243,14 @@ impl<'a> TokenListener<'a, '_> {
     /// If the JAAS line has any option, the broker makes a token for itself, which needs a subject
     /// (`OAuthBearerUnsecuredLoginCallbackHandler`).
     fn lacks_own_login(&self) -> bool {
-        let has_class = self
-            .mechanism_value("sasl.login.callback.handler.class")
-            .or(self.mechanism_value("sasl.login.class"))
-            .is_some();
         let Ok(entry) = JaasEntry::parse(self.mechanism_value(JAAS_KEY).unwrap_or_default()) else { return false };
         let subject =
             entry.option("unsecuredLoginStringClaim_sub").or(entry.option("unsecuredLoginPrincipalClaimName"));
-        entry.module == OAUTH_MODULE && entry.has_options() && !has_class && subject.is_none()
+        entry.module == OAUTH_MODULE && entry.has_options() && !self.has_login_class() && subject.is_none()
+    }
+
+    fn has_login_class(&self) -> bool {
+        self.mechanism_value("sasl.login.callback.handler.class").or(self.mechanism_value("sasl.login.class")).is_some()
     }
 
     /// Some releases then verify no signature (CVE-2026-110985).
@@ -178,7 +263,7 @@ impl<'a> TokenListener<'a, '_> {
 
     /// `None` if the handler or the validator is not Kafka's.
     fn jwt_validator(&self) -> Option<JwtValidator> {
-        if ![HANDLER, OLD_HANDLER].contains(&self.mechanism_value(VALIDATOR_KEY)?) {
+        if ![HANDLER, OLD_HANDLER].contains(&self.handler()?) {
             return None;
         }
         if !self.is_at_least(4, 1) {
@@ -196,6 +281,14 @@ impl<'a> TokenListener<'a, '_> {
             "ClientJwtValidator" => Some(JwtValidator::Client),
             _ => Some(JwtValidator::Misspelt),
         }
+    }
+
+    fn handler(&self) -> Option<&'a str> {
+        self.mechanism_value(VALIDATOR_KEY)
+    }
+
+    fn handler_key(&self) -> String {
+        self.key(&format!("oauthbearer.{VALIDATOR_KEY}"))
     }
 
     fn is_at_least(&self, major: u8, minor: u8) -> bool {

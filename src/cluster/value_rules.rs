@@ -5,7 +5,7 @@
 //! `java/preflight-oracle/properties` compares them with Kafka 4.4.
 
 use crate::base::Reason;
-use crate::cluster::plugin_clients::LISTENER_KEY;
+use crate::cluster::principal_mapping::LISTENER_KEY;
 use crate::cluster::property_check::{PropertyCheck, UNKNOWN_VALUE, UnseenInputs};
 use crate::cluster::property_line::PropertyOrigin;
 use crate::cluster::{property_keys, typography};

@@ -50,9 +50,8 @@ impl ClusterObservation<'_> {
         for file in &local.properties_files {
             report.add_check(properties::evaluate(pod, file, &without_restart));
         }
-        let lines = &local.inputs.server_properties.lines;
-        report.all.extend(properties::unsigned_tokens(pod, local.inputs.cluster.kafka_version, lines));
-        report.all.extend(properties::password_references(pod, lines));
+        let release = local.inputs.cluster.kafka_version;
+        report.all.extend(properties::logins(pod, release, &local.inputs.server_properties));
         for stores in &local.stores {
             report.add_check(stores::evaluate(pod, stores, now));
         }

@@ -60,6 +60,7 @@ impl InitPlanner<'_> {
         let (jar_steps, mut storage) = certificates.with_failures(jars_and_storage)?;
         storage.notes.extend(self.check_outdated_disk(&certificates)?);
         node::check_first_start(self.inputs, &storage)?;
+        node::check_first_trust(self.inputs, &storage, &certificates.checked)?;
 
         certificates.create_local_cas()?;
         self.list_steps(certificates.checked, jar_steps, storage)

@@ -8,7 +8,7 @@ use crate::cluster;
 use crate::cluster::{PropertyLine, SECRETS_FILE};
 use crate::node::{ACCEPTED_SETTINGS_FILE, AcceptedSettings, NodeInputs};
 
-/// The properties contain no secrets. All containers of the pod may read them.
+/// All containers of the pod may read a file without passwords.
 const PROPERTIES_MODE: u32 = 0o644;
 
 /// Passwords are readable for the owner and for the pod's group, because Kafka may run as another user of the group.
@@ -42,7 +42,7 @@ fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
         let is_secret = name == SECRETS_FILE;
         // A file without passwords is emptied. It is not deleted, because kraftlet deletes nothing.
         if !lines.is_empty() || (is_secret && path.exists()) {
-            let mode = if is_secret { SECRETS_MODE } else { PROPERTIES_MODE };
+            let mode = if is_secret { SECRETS_MODE } else { mode_of(&lines) };
             steps.push(DiskStep::replace(path, render_properties(inputs, &lines), mode));
         }
     }
@@ -54,9 +54,14 @@ fn tool_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
     let script = cluster::tool_script(cluster.kafka_version);
     let mut steps = vec![DiskStep::replace(run_folder.join(cluster::TOOL_SCRIPT_FILE), script, SCRIPT_MODE)];
     for (name, lines) in cluster::tool_properties(cluster, node, &server_properties.lines, &client_properties.lines) {
-        steps.push(DiskStep::replace(run_folder.join(name), render_properties(inputs, &lines), PROPERTIES_MODE));
+        steps.push(DiskStep::replace(run_folder.join(name), render_properties(inputs, &lines), mode_of(&lines)));
     }
     steps
+}
+
+/// A password stays in its line if that may also have a reference to a config provider.
+fn mode_of(lines: &[PropertyLine]) -> u32 {
+    if cluster::without_passwords(lines) == lines { PROPERTIES_MODE } else { SECRETS_MODE }
 }
 
 fn render_properties(inputs: &NodeInputs, lines: &[PropertyLine]) -> String {

@@ -5,7 +5,7 @@
 //! This file does I/O.
 
 use crate::base::{Finding, Reason};
-use crate::cluster::ScramUserSettings;
+use crate::cluster::{ScramUserSettings, is_placeholder};
 use crate::kafka;
 use crate::kafka::{ClusterId, MetadataRecord, ScramCredential, ScramMechanism};
 use crate::node::{NodeInputs, read_password};
@@ -49,6 +49,10 @@ fn credential(user: &ScramUserSettings, cluster_id: &ClusterId) -> Result<ScramC
     let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
     let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
     let password = read_password(user.password_file.as_ref())?;
+    if is_placeholder(&password, |_| false) {
+        let message = format!("{}: the password is a placeholder that nothing has replaced", user.password_file);
+        return Err(CommandError::new(Exit::Usage, Reason::PasswordIsPlaceholder, message));
+    }
     let salt = kafka::deterministic_salt(cluster_id, mechanism, &user.name);
     ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)
         .map_err(CommandError::invalid_input)

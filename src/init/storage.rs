@@ -61,7 +61,7 @@ pub(crate) fn check_without_peers(
         Err(error)
             if error
                 .reasons()
-                .all(|reason| matches!(reason, Reason::UnsignedTokensAccepted | Reason::PropertiesUnused)) =>
+                .all(|reason| matches!(reason, Reason::PasswordIsPlaceholder | Reason::PropertiesUnused)) =>
         {
             Ok(())
         }

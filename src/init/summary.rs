@@ -20,7 +20,7 @@ pub(super) fn summary(inputs: &NodeInputs, plan: &InitPlan, duration: Duration) 
         lines.extend(checked.warnings.iter().map(|warning| Severity::Warning.label(warning)));
     }
     let bundles = plan.certificates.iter().map(|checked| (checked.name.as_str(), &checked.bundle)).collect();
-    let of_trust = certificates::node_trust_warnings(cluster, &bundles);
+    let of_trust = certificates::node_trust_warnings(cluster, &server_properties.lines, &bundles);
     lines.extend(of_trust.iter().map(Finding::line));
     lines.extend(plan.revocation_notes.iter().cloned());
 

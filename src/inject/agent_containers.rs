@@ -17,8 +17,8 @@ use crate::inject::{agent_resources, mount};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
     CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONFIG_MAP_VARIABLE, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE,
-    INIT_CONTAINER, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER,
-    SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
+    INIT_CONTAINER, OWN_PROVIDERS_VARIABLE, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR,
+    SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
 };
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::{cluster, kubernetes, state};
@@ -43,7 +43,7 @@ pub(crate) const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
-pub(crate) const DERIVED_VARIABLES: [&str; 11] = [
+pub(crate) const DERIVED_VARIABLES: [&str; 12] = [
     "KRAFTLET_ATTACH",
     "KRAFTLET_FIXED_MOUNTS",
     "KRAFTLET_KAFKA_VERSION",
@@ -54,6 +54,7 @@ pub(crate) const DERIVED_VARIABLES: [&str; 11] = [
     IMAGE_PROFILE_VARIABLE,
     IMAGE_RELEASE_VARIABLE,
     JMX_EXPORTER_VARIABLE,
+    OWN_PROVIDERS_VARIABLE,
     RUN_FOLDER_VARIABLE,
 ];
 
@@ -147,6 +148,10 @@ pub(crate) fn init_and_sidecar(
     config: &InjectionConfig,
 ) -> Result<Vec<Value>, InjectionRefusal> {
     let mut env = managed_variables(kafka, cluster, config);
+    let mut command = kafka.list("command").iter().chain(kafka.list("args")).filter_map(Value::as_str);
+    if command.any(|argument| argument.contains("config.providers")) {
+        env.push(json!({"name": OWN_PROVIDERS_VARIABLE, "value": "true"}));
+    }
 
     // `init` calls the API server only for cert-manager.
     let is_for_init = |mount: &&Value| uses_cert_manager(cluster) || text(mount, "name") != Some(API_VOLUME);

@@ -32,6 +32,9 @@ pub const IMAGE_PROFILE_VARIABLE: &str = "KRAFTLET_IMAGE_PROFILE";
 /// For `kraftlet init`: the release of Kafka's image, if it is older than that of the settings.
 pub const IMAGE_RELEASE_VARIABLE: &str = "KRAFTLET_IMAGE_RELEASE";
 
+/// Set if Kafka's command declares config providers with `--override`, which the agent does not see.
+pub const OWN_PROVIDERS_VARIABLE: &str = "KRAFTLET_OWN_PROVIDERS";
+
 /// For `kraftlet sidecar`: `runFolder` of the settings, if it is not the default.
 pub const RUN_FOLDER_VARIABLE: &str = "KRAFTLET_RUN_FOLDER";
 

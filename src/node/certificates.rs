@@ -38,6 +38,8 @@ pub struct CertificateProvisioner {
 pub struct CheckedCertificate {
     pub name: String,
     pub bundle: CertificateBundle,
+    /// The CAs in the files of `trust`.
+    pub named_anchors: Vec<PkiCertificate>,
     pub steps: Vec<DiskStep>,
     pub warnings: Vec<String>,
     pub is_kept: bool,
@@ -142,7 +144,8 @@ impl CertificateProvisioner {
         }
         CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)?;
         let steps = self.stores.install_steps(&bundle, &installed).map_err(CommandError::invalid_input)?;
-        Ok(CheckedCertificate { name: name.clone(), bundle, steps, warnings, is_kept })
+        let named_anchors = self.request.further_anchors.clone();
+        Ok(CheckedCertificate { name: name.clone(), bundle, named_anchors, steps, warnings, is_kept })
     }
 
     /// The installed leaf, if `init` would keep it. A source that issues leaves is not contacted, so this assumes that

@@ -1,16 +1,20 @@
 //! What is a warning for a node that has run, and a refusal when its disks are formatted.
 
-use crate::base::Reason;
-use crate::cluster::{QuorumVoters, misspelt_for_records};
+use std::collections::BTreeMap;
+
+use crate::base::{Finding, Reason};
+use crate::certificates;
+use crate::certificates::CertificateBundle;
+use crate::cluster::{Authorizer, QuorumVoters, misspelt_for_records};
+use crate::node::certificates::CheckedCertificate;
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 use crate::storage::{LogDirOutcome, PlannedLogDir, StoragePlan};
 
 /// Refuses to format for a release whose layout is unknown or that cannot run the quorum, and to create a cluster in which
-/// anybody can be any user, or that ignores a key for its records.
+/// anybody can log in as the nodes' user, or that ignores a key for its records.
 pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), CommandError> {
-    let NodeInputs { cluster, node, .. } = inputs;
-    let is_new = |dir: &PlannedLogDir| matches!(dir.outcome, LogDirOutcome::ToFormat { .. });
+    let cluster = &inputs.cluster;
     let mut refusals = Vec::new();
     let version = cluster.kafka_version.or_older(inputs.image_release);
     if let Some(dir) = plan.directories.iter().find(|dir| is_new(dir))
@@ -33,16 +37,9 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         );
         refusals.push((message, Reason::SettingsInvalid));
     }
-    // The brokers of a new cluster also find a leader, so only a controller can conclude that the cluster has run.
-    let has_found_quorum = node.pool.roles.is_controller()
-        && plan
-            .notes
-            .iter()
-            .any(|note| matches!(note.reason, Reason::EmptyDiskVerified | Reason::ControllerIsObserver));
-    if !cluster.formed && !has_found_quorum && plan.directories.iter().all(is_new) {
-        let unsecured = inputs.warnings.iter().filter(|warning| warning.reason == Reason::UnsignedTokensAccepted);
-        let hint = "a cluster that has run starts with `formed: true`";
-        refusals.extend(unsecured.map(|warning| (format!("{}; {hint}", warning.message), warning.reason)));
+    if is_new_cluster(inputs, plan) {
+        let placeholders = inputs.warnings.iter().filter(|warning| warning.reason == Reason::PasswordIsPlaceholder);
+        refusals.extend(placeholders.map(refusal_of_new_cluster));
 
         // With the lines of other roles: once the controllers have formed the cluster, its brokers are no longer refused.
         let mut lines = cluster.properties.all_lines();
@@ -54,4 +51,46 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         }
     }
     CommandError::from_messages(Exit::Usage, refusals).map_or(Ok(()), Err)
+}
+
+/// Refuses to create a cluster whose nodes trust a CA above their issuer, unless the settings name it in `trust`.
+pub fn check_first_trust(
+    inputs: &NodeInputs,
+    plan: &StoragePlan,
+    checked: &[CheckedCertificate],
+) -> Result<(), CommandError> {
+    if inputs.cluster.authorizer == Authorizer::None || !is_new_cluster(inputs, plan) {
+        return Ok(());
+    }
+
+    let unnamed = Vec::from_iter(checked.iter().map(|one| (one.name.as_str(), without_named_anchors(one))));
+    let bundles = BTreeMap::from_iter(unnamed.iter().map(|(name, bundle)| (*name, bundle)));
+    let warnings = certificates::node_trust_warnings(&inputs.cluster, &inputs.server_properties.lines, &bundles);
+
+    let roots = warnings.iter().filter(|warning| warning.reason == Reason::TrustAnchorAboveIssuer);
+    CommandError::from_messages(Exit::Usage, roots.map(refusal_of_new_cluster).collect()).map_or(Ok(()), Err)
+}
+
+/// The issuer stays, because the chain may not have it.
+fn without_named_anchors(CheckedCertificate { bundle, named_anchors, .. }: &CheckedCertificate) -> CertificateBundle {
+    let anchors = bundle.anchors().iter();
+    bundle.with_anchors(anchors.filter(|ca| !named_anchors.contains(ca) || bundle.leaf().names_as_issuer(ca)).cloned())
+}
+
+fn is_new_cluster(inputs: &NodeInputs, plan: &StoragePlan) -> bool {
+    // The brokers of a new cluster also find a leader, so only a controller can conclude that the cluster has run.
+    let has_found_quorum = inputs.node.pool.roles.is_controller()
+        && plan
+            .notes
+            .iter()
+            .any(|note| matches!(note.reason, Reason::EmptyDiskVerified | Reason::ControllerIsObserver));
+    !inputs.cluster.formed && !has_found_quorum && plan.directories.iter().all(is_new)
+}
+
+fn is_new(dir: &PlannedLogDir) -> bool {
+    matches!(dir.outcome, LogDirOutcome::ToFormat { .. })
+}
+
+fn refusal_of_new_cluster(warning: &Finding) -> (String, Reason) {
+    (format!("{}; a cluster that has run starts with `formed: true`", warning.message), warning.reason)
 }

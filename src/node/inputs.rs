@@ -16,7 +16,7 @@ use crate::cluster::{
     ServerProperties, StoreType, UnseenInputs,
 };
 use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
-use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, PodMetadata};
+use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, OWN_PROVIDERS_VARIABLE, PodMetadata};
 use crate::node::password_file::{password_warning, read_password, read_store_password};
 use crate::node::plain_users::omit_users_without_password;
 use crate::pki::StorePassword;
@@ -228,10 +228,14 @@ pub fn server_properties(
     let files = Vec::from_iter(files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice())));
 
     let mut lines = user_lines(cluster, node, pod, &files)?;
-    let omissions = if folder.is_some() { omit_users_without_password(&mut lines) } else { Vec::new() };
+    let has_unseen_providers = pod.environment.contains_key(OWN_PROVIDERS_VARIABLE);
+    let omissions = folder.map(|_| omit_users_without_password(cluster, &mut lines, has_unseen_providers));
 
     let mut checked = cluster::node_properties(cluster, &context, lines, unseen)?;
-    checked.findings.extend(omissions);
+    checked.findings.extend(omissions.into_iter().flatten());
+    if folder.is_some() && !has_unseen_providers {
+        checked.findings.extend(cluster::placeholder_findings(&checked.properties.values()));
+    }
     checked.findings.extend(cluster::misplaced_properties(cluster, &files));
     let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal());
     let refusals = refusals.map(|finding| (finding.message, finding.reason)).collect();

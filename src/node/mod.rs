@@ -5,9 +5,9 @@ mod password_file;
 mod plain_users;
 mod inputs;
 mod present_settings;
-mod first_start;
 mod store_files;
 mod certificates;
+mod first_start;
 mod engine;
 mod notes;
 mod disk_origin;
@@ -29,7 +29,7 @@ pub use controllers::{QuorumClientConfig, WantedController};
 pub use desired_storage::{observe_storage, other_controllers, random_ids, required_storage};
 pub use disk_origin::DiskOrigin;
 pub use engine::{engine_steps, kafka_environment, read_jar};
-pub use first_start::check_first_start;
+pub use first_start::{check_first_start, check_first_trust};
 pub use inputs::{
     InputArgs, NodeInputs, PodInputs, read_cluster, read_for_pod, read_inputs, read_pod_inputs, read_with_settings,
     read_with_stateful_set, server_properties,

@@ -1,4 +1,4 @@
-//! Removes SASL/PLAIN users whose referenced password does not exist, so that the text of the reference admits no client.
+//! Removes SASL/PLAIN users whose password is a placeholder or refers to nothing, so that its text admits no client.
 //!
 //! This file does I/O.
 
@@ -7,26 +7,40 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::base::{Finding, Reason};
-use crate::cluster::{PropertyLine, ServerProperties, property_warning};
+use crate::cluster::{Cluster, PropertyLine, ServerProperties, property_warning};
 use crate::{cluster, kafka};
 
-/// Returns a warning for each removed user. `lines` have increasing precedence.
-pub(super) fn omit_users_without_password(lines: &mut [PropertyLine]) -> Vec<Finding> {
+/// Returns a warning for each removed user. `lines` have increasing precedence. With `has_unseen_providers`, Kafka's
+/// command declares config providers.
+pub(super) fn omit_users_without_password(
+    cluster: &Cluster,
+    lines: &mut [PropertyLine],
+    has_unseen_providers: bool,
+) -> Vec<Finding> {
     let properties = ServerProperties::of_user(lines.to_vec());
+    let values = properties.values();
+    let may_have_provider = |name: &str| has_unseen_providers || cluster::has_provider(&values, name);
+
     let mut warnings = Vec::new();
     for line in lines {
-        if properties.line_in_use(&line.key) != Some(&*line) {
+        if values.get(line.key.as_str()) != Some(&line.value.as_str()) {
             continue;
         }
 
         let mut value = line.value.clone();
         for password in cluster::referenced_passwords(&line.key, &line.value).into_iter().rev() {
-            if password.references.iter().any(|(provider, place)| is_absent(&properties, provider, place)) {
-                value.replace_range(password.span, "");
-                let message =
-                    format!("{}: user {} is omitted, because its password is missing", line.key, password.user);
-                warnings.push(property_warning(Reason::PasswordIsReference, &message));
-            }
+            let cause = if password.references.iter().any(|(provider, place)| is_absent(&properties, provider, place)) {
+                "missing"
+            } else if cluster::is_placeholder(password.text, may_have_provider)
+                && !cluster::is_login_of_cluster(cluster, &line.key, &line.value, password.user)
+            {
+                "a placeholder that nothing has replaced"
+            } else {
+                continue;
+            };
+            value.replace_range(password.span, "");
+            let message = format!("{}: user {} is omitted, because its password is {cause}", line.key, password.user);
+            warnings.push(property_warning(Reason::PasswordIsReference, &message));
         }
         line.value = value;
     }

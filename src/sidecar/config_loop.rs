@@ -267,7 +267,7 @@ fn trust_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCond
         }
     }
     let bundles: BTreeMap<_, _> = installed.iter().map(|(name, bundle)| (*name, bundle)).collect();
-    let warnings = certificates::node_trust_warnings(&inputs.cluster, &bundles);
+    let warnings = certificates::node_trust_warnings(&inputs.cluster, &inputs.server_properties.lines, &bundles);
     warnings.iter().map(|found| HealthCondition::without_deadline(found.reason, &found.message, now)).collect()
 }
 

@@ -64,7 +64,7 @@ impl SidecarSetup {
         let controllers = QuorumClientConfig::from_settings(&inputs, &properties, &channels)?;
         let reload = inputs.cluster.reload;
         let (publisher, snapshots) = new_publisher(&pod, &channels, Some(&inputs), &certificate_stores);
-        start_warnings::publish(&publisher, &properties, Some(inputs.cluster.kafka_version));
+        start_warnings::publish(&publisher, &inputs.server_properties.values(), Some(inputs.cluster.kafka_version));
         let context = SidecarContext {
             publisher,
             pod,
@@ -120,7 +120,7 @@ impl SidecarSetup {
         for finding in &attached.findings {
             publisher.publish_warning(finding.reason(), &finding.to_string());
         }
-        start_warnings::publish(&publisher, &attached.properties, args.kafka_version);
+        start_warnings::publish(&publisher, &attached.properties.pairs().collect(), args.kafka_version);
         let controllers = QuorumClientConfig::from_properties(&attached.properties, &attached.node, login(args)?);
         let context = SidecarContext {
             publisher,

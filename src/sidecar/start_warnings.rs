@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use crate::agent::SnapshotPublisher;
@@ -9,19 +10,15 @@ use crate::base::Reason;
 use crate::base::reporting::HealthCondition;
 use crate::cluster;
 use crate::kafka::KafkaVersion;
-use crate::reload::NodeProperties;
 
 /// The conditions have no deadline: an unhealthy node would delay the restart that ends them.
-pub(crate) fn publish(publisher: &SnapshotPublisher, properties: &NodeProperties, release: Option<KafkaVersion>) {
+pub(crate) fn publish(publisher: &SnapshotPublisher, properties: &BTreeMap<&str, &str>, release: Option<KafkaVersion>) {
     if let Some(warning) = release.and_then(KafkaVersion::newer_release_warning) {
         publisher.publish_warning(Reason::KafkaNewerThanKraftlet, &warning);
     }
 
-    let mut findings = cluster::unsecured_token_findings(release, |key| properties.value(key));
-    findings.extend(cluster::password_reference_findings(properties.pairs()));
-
     let mut conditions = Vec::new();
-    for finding in findings {
+    for finding in cluster::login_findings(release, properties) {
         publisher.publish_warning(finding.reason, &finding.message);
         conditions.push(HealthCondition::without_deadline(finding.reason, &finding.message, SystemTime::now()));
     }

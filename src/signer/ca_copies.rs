@@ -89,8 +89,11 @@ impl CaCopies {
             return Ok((named, input));
         }
 
-        let input = state::parse_input(owner, &named);
-        let copy = match stored {
+        let earlier = stored.clone().or_else(|| self.remembered(owner));
+        let only_issuer = trusts_only_issuer(earlier.as_ref(), &state::parse_input(owner, &named), published, known);
+        let input = state::parse_input_with_choice(owner, &named, only_issuer);
+
+        let mut copy = match stored {
             Some(stored) if self.is_restored_over_first_ca(owner, &stored) => stored,
             Some(stored) if is_current(&stored, &input, published, known) => without_withdrawn_cas(stored, published),
             outdated => {
@@ -102,10 +105,12 @@ impl CaCopies {
                     }
                     (None, _) => self.first_copy(owner, &input, published).map_err(SignerRefusal::unusable_ca)?,
                 };
+                copy.set_trusts_only_issuer(only_issuer);
                 self.inherit_retired(owner, &mut copy, outdated.as_ref(), published);
                 self.write(outdated, &copy).await.map_err(SignerRefusal::api_error(SECRET))?
             }
         };
+        copy.set_trusts_only_issuer(only_issuer);
         Ok((copy, Some(input)))
     }
 
@@ -241,6 +246,29 @@ impl CaCopies {
             None => self.api.create(&path.collection(), copy).await,
         }
     }
+}
+
+/// Whether the nodes trust only the issuer, whatever `ca.crt` has. They do if the first CA of a cluster is an intermediate
+/// one. A cluster that has run with `ca.crt` keeps it, because its clients may have certificates of other CAs.
+fn trusts_only_issuer(
+    earlier: Option<&CaSecret>,
+    input: &CaInput,
+    published: Option<&PublishedTrust>,
+    known: &[CaRevision],
+) -> bool {
+    let is_chosen = earlier.map(CaSecret::trusts_only_issuer);
+    let Ok(stated) = input else { return is_chosen.unwrap_or(false) };
+    let issuer = std::slice::from_ref(stated.ca.certificate());
+
+    // In a restore, the signer may have chosen before the first node has reported its anchors.
+    if stated.anchors != issuer && known.iter().any(|revision| revision.has_anchors_of(stated)) {
+        return false;
+    }
+
+    // Without a copy, the published anchors show the choice.
+    let is_first_or_chosen =
+        published.is_none_or(|trust| trust.has_any_of(issuer) && !trust.has_any_of(&stated.anchors));
+    is_chosen.unwrap_or(is_first_or_chosen && !stated.ca.certificate().is_self_issued())
 }
 
 /// A copy outlasts a rollback of the signer, and may come from an old backup. Its CA must not sign again after those.

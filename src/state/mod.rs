@@ -27,7 +27,7 @@ pub(crate) use ca::former::{FORMER_CLUSTER_LABEL, FORMER_NAMESPACE_LABEL, former
 pub use ca::import::{first_copy, import_ca};
 pub(crate) use ca::import::{inherit_retired, retired_cas, with_unknown_leaves};
 pub use ca::input::parse_input;
-pub(crate) use ca::input::{SecretWriter, parse_input_name};
+pub(crate) use ca::input::{SecretWriter, parse_input_name, parse_input_with_choice};
 pub use ca::issuing_ca::{CaOrigin, IssuingCa, LeafHolder, new_ca_secret, parse_ca_secret};
 pub(crate) use ca::issuing_ca::{old_anchors, revision_at, split_allowed_names};
 pub use ca::node_names::NodeNames;

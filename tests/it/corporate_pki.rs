@@ -4,6 +4,7 @@
 use std::fs;
 use std::process::Output;
 
+use kraftlet::pki;
 use rcgen::{
     BasicConstraints, CertificateParams, CustomExtension, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair,
@@ -62,6 +63,11 @@ impl MountedNode {
         fs::write(self.0.path("mounted/tls.key"), key.serialize_pem()).unwrap();
     }
 
+    fn trusts(&self, ca: &str) -> bool {
+        let truststore = fs::read(self.0.path("pods/demo-0/run/tls/node/truststore.pem")).unwrap();
+        pki::parse_pem(&truststore).unwrap().contains(&pki::parse_pem(ca.as_bytes()).unwrap().remove(0))
+    }
+
     fn init_trusting(&self, anchors: &str) -> Output {
         fs::write(self.0.path("mounted/ca.crt"), anchors).unwrap();
         self.0.init(&[POD_VARIABLE])
@@ -77,6 +83,7 @@ fn assert_warning(output: &Output, warning: &str) {
 #[test]
 fn expired_cross_certificate_is_refused_only_if_needed() {
     let node = MountedNode::new();
+    node.add_settings("authorizer: none");
     let [former, root, issuing] = ["former", "root", "issuing"].map(|name| TestCa::root(name, |_| {}));
     let mut expired = root.params.clone();
     expired.not_after = rcgen::date_time_ymd(2021, 9, 30);
@@ -88,6 +95,42 @@ fn expired_cross_certificate_is_refused_only_if_needed() {
         &["certificate CN=root expired at 2021-09-30", "[CertificateExpired]"],
     );
     assert_warning(&node.init_trusting(&root.pem), "certificate CN=root in the chain expired at 2021-09-30");
+}
+
+#[test]
+fn new_cluster_trusts_a_root_only_if_trust_names_it() {
+    let [root, issuing, other] = ["root", "issuing", "other"].map(|name| TestCa::root(name, |_| {}));
+    let issuer = root.sign(&issuing.params, &issuing.key);
+    let with_former_key = root.sign(&issuing.params, &other.key);
+
+    for (named, has_root) in [(&issuer, false), (&with_former_key, false), (&root.pem, true)] {
+        let node = MountedNode::new();
+        node.mount_leaf(&issuing, &issuer, |_| {});
+        let refusal = ["certificates.node.trust", "[TrustAnchorAboveIssuer]"];
+        assert_exit(&node.init_trusting(&root.pem), 64, &refusal);
+
+        let file = node.0.path("trust.pem");
+        node.0.edit("    source:", &format!("    trust: [{}]\n    source:", file.display()));
+        fs::write(&file, &other.pem).unwrap();
+        assert_exit(&node.init_trusting(&root.pem), 64, &refusal);
+        assert!(node.0.files("pods").is_empty());
+
+        fs::write(&file, named).unwrap();
+        assert_exit(&node.init_trusting(&root.pem), 0, &[]);
+        assert_eq!((node.trusts(named), node.trusts(&root.pem)), (true, has_root));
+    }
+}
+
+#[test]
+fn node_that_has_run_keeps_its_root() {
+    let [root, issuing] = ["root", "issuing"].map(|name| TestCa::root(name, |_| {}));
+    let issuer = root.sign(&issuing.params, &issuing.key);
+    let node = MountedNode::new();
+    node.mount_leaf(&issuing, &issuer, |_| {});
+    assert_exit(&node.init_trusting(&issuer), 0, &[]);
+
+    assert_warning(&node.init_trusting(&root.pem), "[TrustAnchorAboveIssuer]");
+    assert!(node.trusts(&root.pem));
 }
 
 #[test]

@@ -331,6 +331,18 @@ fn report_has_a_line_for_each_object_with_pods() {
 }
 
 #[test]
+fn agent_learns_of_config_providers_in_the_command() {
+    for (argument, want) in [("config.providers=env", 2), ("num.partitions=2", 0)] {
+        let mut pod = pod();
+        pod["spec"]["containers"][0]["command"] =
+            json!(["kafka-server-start.sh", "/run/kraftlet/server.properties", "--override", argument]);
+        let settings = cluster("certificates: {node: {source: {secret: {name: tls}}}}\n");
+        let patched = patched(&pod, &manage(&pod, &settings).unwrap());
+        assert_eq!(patched["spec"]["initContainers"].to_string().matches("KRAFTLET_OWN_PROVIDERS").count(), want);
+    }
+}
+
+#[test]
 fn agent_gets_the_volume_with_additional_anchors() {
     let settings = cluster("certificates: {node: {source: {secret: {name: tls}}, trust: [/trust/ca.crt]}}\n");
     assert_eq!(manage(&pod(), &settings).unwrap_err().reason().name(), "MountMissing");

@@ -125,6 +125,35 @@ fn mapping_rules_keep_the_subjects_of_nodes() {
 }
 
 #[test]
+fn further_ca_of_a_listener_cannot_issue_the_nodes_name() {
+    let demoted = "RULE:^(CN=demo-node)$/unprivileged:$1/,DEFAULT";
+    let beside_rule = format!(r"RULE:(?isu)^(.*CN=demo-node(?![\\w-]).*)$/unprivileged:$1/,{RULE}");
+    let trusting = "source: {localCa: {folder: /ca}}, trust: [/root.crt]";
+
+    for (certificate, listener, more, want) in [
+        (trusting, "", "", demoted),
+        ("source: {secret: {name: company}}", "", "", demoted),
+        (trusting, "clientAuth: requested", "superUsers: ['User:CN=admin']", demoted),
+        (trusting, "", &format!("properties: {{all: {{ssl.principal.mapping.rules: '{RULE}'}}}}"), &beside_rule),
+        (trusting, "clientAuth: none", "", ""),
+        (trusting, "", "superUsers: ['User:CN=demo-node']", ""),
+        (trusting, "", "authorizer: none", ""),
+        (trusting, "", "properties: {all: {principal.builder.class: a.B}}", ""),
+        (trusting, "", "properties: {all: {remote.log.metadata.manager.listener.name: C}}", ""),
+    ] {
+        let cluster = with_settings(&format!(
+            "{more}\nlisteners: [{{name: A, port: 1, for: [controllers]}}, {{name: B, port: 2, for: [brokers]}}, \
+             {{name: C, port: 3, for: [clients], certificate: company, {listener}}}]"
+        ));
+        cluster.edit("certificates:\n", &format!("certificates:\n  company: {{{certificate}}}\n"));
+
+        let key = "listener.name.c.ssl.principal.mapping.rules";
+        let rules = lines_with(&cluster, "demo-broker-0", key).concat().replace(&format!("{key}="), "");
+        assert_eq!(rules, want, "{certificate} {listener} {more}");
+    }
+}
+
+#[test]
 fn super_users_are_only_excluded_where_that_works() {
     let listeners = |internal: &str, client: &str| {
         format!(

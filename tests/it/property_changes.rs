@@ -192,3 +192,32 @@ async fn refused_rollback_names_a_command_of_helm() {
         assert_eq!(update(&old, &new, Some(true)).await.unwrap_err().contains(restore), want.is_some());
     }
 }
+
+#[tokio::test]
+async fn change_may_not_leave_tokens_unverified() {
+    let settings = |release: &str, lines: &[&str]| {
+        format!(
+            "kafkaVersion: {release}\n{}\nlisteners: [{{name: CONTROLLER, port: 9093, for: [controllers]}}, \
+             {{name: INTERNAL, port: 9091, for: [brokers]}}, {{name: CLIENT, port: 9092, for: [clients]}}, \
+             {{name: T, port: 9098, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [OAUTHBEARER]}}]",
+            all(&lines.join(", ")).replace('@', "org.apache.kafka.common.security.oauthbearer")
+        )
+    };
+    let key = "listener.name.t.oauthbearer.sasl.server.callback.handler.class";
+    let handler = &format!("{key}: @.OAuthBearerValidatorCallbackHandler");
+    let unsecured = &format!("{key}: @.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler");
+    let keys = "sasl.oauthbearer.jwks.endpoint.url: 'file:/keys'";
+    let claims = "sasl.oauthbearer.expected.issuer: a, sasl.oauthbearer.expected.audience: b";
+
+    assert_refused("", &settings("4.4.0", &[]), "rejects all OAUTHBEARER tokens").await;
+    assert_acceptable("", &settings("4.4.0", &[]), "PropertiesInvalid").await;
+    commit("", &settings("4.4.0", &[keys, claims])).await.unwrap();
+    commit("", &settings("4.4.0", &[unsecured])).await.unwrap();
+
+    assert_refused(&settings("4.1.1", &[handler, keys]), &settings("4.1.1", &[handler]), "accepts unsigned").await;
+    assert_refused(&settings("4.3.1", &[handler, keys]), &settings("4.4.0", &[handler, keys]), "does not start").await;
+    commit(&settings("4.0.2", &[handler, keys]), &settings("4.1.1", &[handler, keys])).await.unwrap();
+
+    // A file of the pods may have had the keys all along.
+    commit(&settings("4.2.2", &[handler]), &settings("4.3.1", &[handler])).await.unwrap();
+}

@@ -1,16 +1,21 @@
 //! Settings and properties with which Kafka would not start or not work, and valid ones that must pass.
 
 use std::fs;
+use std::process::Output;
 
 use kraftlet::inject;
 use serde_json::{Value, json};
 
 use crate::support::changed_settings::{start_sidecar, status_with};
-use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, mode, text};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 const TLS: &str = "securityProtocol: SSL";
+const HANDLER: &str = "oauthbearer.sasl.server.callback.handler.class";
+const UNSECURED: &str = "@.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
+const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url=file:/keys\n";
+const CLAIMS: &str = "sasl.oauthbearer.expected.issuer=a\nsasl.oauthbearer.expected.audience=b\n";
 const AGENT_LOGIN: &str =
     "agent: {sasl: {mechanism: PLAIN, username: agent, passwordFile: FOLDER/password}}\nsuperUsers: ['User:agent']\n";
 
@@ -241,27 +246,171 @@ fn variable_without_a_name_sets_no_property() {
     assert!(!printed.contains(".=x"), "{printed}");
 }
 
-#[test]
-fn unsigned_tokens_stop_only_a_new_cluster() {
-    let jaas = "listener.name.client.oauthbearer.sasl.jaas.config=a.B required;\n";
-    // Kafka ignores the class without the mechanism in its key.
-    let ignored = format!("{jaas}listener.name.client.sasl.server.callback.handler.class=a.Validator");
-    let cluster = cluster_with(&listeners(TLS, &sasl("OAUTHBEARER")), &ignored);
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["anybody can log in as any user", "[UnsignedTokensAccepted]"]);
-    assert!(cluster.files("pods").is_empty());
-    let validator = ("KAFKA_LISTENER_NAME_CLIENT_OAUTHBEARER_SASL_SERVER_CALLBACK_HANDLER_CLASS", "a.Validator");
-    let first = cluster.init(&[POD_VARIABLE, validator]);
-    assert_exit(&first, 0, &[]);
-    assert!(!text(&first.stdout).contains("UnsignedTokensAccepted"));
-    let again = cluster.init(&[POD_VARIABLE]);
-    assert_exit(&again, 0, &[]);
-    assert!(text(&again.stdout).contains("warning: listener CLIENT accepts unsigned"));
+/// The value that Kafka reads for a key of the listener CLIENT; empty if there is none.
+fn written(cluster: &LocalCluster, key: &str) -> String {
+    let read = |name| fs::read_to_string(cluster.path("pods/demo-0/run").join(name)).unwrap_or_default();
+    let files = read("secrets.properties") + &read("server.properties");
+    let prefix = format!("listener.name.client.{key}=");
+    files.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap_or_default().to_owned()
+}
+
+fn severity_in_doctor(cluster: &LocalCluster, reason: &str) -> Value {
     let report: Value =
         serde_json::from_slice(&cluster.run(&["doctor", "-o", "json"], &[POD_VARIABLE]).stdout).unwrap();
-    let finding = report["findings"].as_array().unwrap().iter().find(|one| one["reason"] == "UnsignedTokensAccepted");
-    assert_eq!(finding.map(|one| &one["severity"]), Some(&json!("critical")), "{report:#}");
+    let finding = report["findings"].as_array().unwrap().iter().find(|one| one["reason"] == reason);
+    finding.map_or(Value::Null, |one| one["severity"].clone())
+}
+
+/// Gives these properties to a node with a formatted disk. In them, `@` is Kafka's package for OAuth.
+fn restart_with(cluster: &LocalCluster, lines: &str) -> Output {
+    let lines = lines.replace('@', "org.apache.kafka.common.security.oauthbearer");
+    fs::write(cluster.path("properties/all.properties"), lines).unwrap();
+    cluster.init(&[POD_VARIABLE])
+}
+
+fn node_with_tokens(release: &str) -> LocalCluster {
+    let cluster = cluster_with(&listeners(TLS, &sasl("OAUTHBEARER")), "");
+    cluster.edit("kafkaVersion: 4.4.0", &format!("kafkaVersion: {release}\nstrictProperties: true"));
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    cluster
+}
+
+#[test]
+fn token_listener_gets_the_classes_that_users_omit() {
+    let of_kafka = ".OAuthBearerValidatorCallbackHandler";
+    let closing = ".SaslServerCallbackHandler";
+    let named = format!("{KEYS}listener.name.client.{HANDLER}=");
+
+    for (release, lines, want_handler, has_validator) in [
+        ("3.9.2", KEYS.to_owned(), of_kafka, true),
+        ("4.1.1", format!("{named}@{of_kafka}"), of_kafka, true),
+        // Kafka ignores the class without the mechanism in its key.
+        ("4.4.0", format!("{KEYS}{CLAIMS}listener.name.client.sasl.server.callback.handler.class=a.B"), of_kafka, true),
+        ("4.1.1", format!("{named}a.Own"), "a.Own", false),
+        ("4.1.1", String::new(), closing, false),
+        ("4.4.0", KEYS.to_owned(), closing, false),
+    ] {
+        let cluster = node_with_tokens(release);
+        let output = restart_with(&cluster, &lines);
+        assert_exit(&output, 0, &[]);
+
+        assert!(written(&cluster, HANDLER).ends_with(want_handler), "{release} {lines}");
+        let validator = written(&cluster, "sasl.oauthbearer.jwt.validator.class");
+        assert_eq!(validator.ends_with(".BrokerJwtValidator"), has_validator, "{release} {lines}");
+        let printed = text(&output.stdout);
+        assert_eq!(printed.contains("[TokenLoginClosed]"), want_handler == closing, "{printed}");
+        assert!(!printed.contains("ignores this key"), "{printed}");
+    }
+}
+
+#[test]
+fn unsigned_tokens_need_the_name_of_the_unsecured_handler() {
+    let cluster = node_with_tokens("4.1.1");
+    assert_eq!(severity_in_doctor(&cluster, "TokenLoginClosed"), "warning");
+    cluster.edit("formed: false", "formed: true");
+
+    let handler = format!("listener.name.client.{HANDLER}=@.OAuthBearerValidatorCallbackHandler\n");
+    for lines in [handler, format!("{KEYS}sasl.oauthbearer.jwt.validator.class=@.DefaultJwtValidator")] {
+        assert_exit(&restart_with(&cluster, &lines), 64, &["anybody can log in", "[UnsignedTokensAccepted]"]);
+    }
+
+    cluster.edit("formed: true", "formed: false");
+    assert_exit(&restart_with(&cluster, &format!("listener.name.client.{HANDLER}={UNSECURED}")), 0, &[]);
+    assert_eq!(severity_in_doctor(&cluster, "UnsignedTokensAccepted"), "critical");
     let _sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
     status_with(&cluster, &[POD_VARIABLE], "UnsignedTokensAccepted");
+}
+
+#[test]
+fn token_login_of_the_nodes_is_refused_and_not_closed() {
+    let cluster = cluster_with(&listeners(&sasl("OAUTHBEARER"), TLS), "");
+    let keys = format!("{KEYS}{CLAIMS}");
+    assert_exit(&restart_with(&cluster, &keys), 64, &["[UnsignedTokensAccepted]"]);
+
+    assert_exit(&restart_with(&cluster, &format!("listener.name.internal.{HANDLER}={UNSECURED}")), 0, &[]);
+    let login = "listener.name.internal.oauthbearer.sasl.login.callback.handler.class=a.Login";
+    assert_exit(&restart_with(&cluster, &format!("{keys}{login}")), 0, &[]);
+}
+
+#[test]
+fn user_with_a_placeholder_is_omitted() {
+    let cluster = cluster_with(&listeners(TLS, &sasl("PLAIN")), "");
+    let provider = "config.providers=env\nconfig.providers.env.class=a.B\n";
+
+    for (more, password, is_omitted) in [
+        ("", "$(ADMIN_PASSWORD)", true),
+        ("", "${ADMIN_PASSWORD}", true),
+        ("", "${env:ADMIN_PASSWORD}", true),
+        ("config.providers=env\n", "${env:ADMIN_PASSWORD}", true),
+        (provider, "${env:ADMIN_PASSWORD}", false),
+        ("", "a$(b)c${d}", false),
+    ] {
+        // The nodes do not log in at this listener.
+        let users = format!(r#"username="admin" user_shop="hunter2" user_admin="{password}""#);
+        let lines = format!("{more}listener.name.client.plain.sasl.jaas.config={PLAIN} {users};");
+        assert_exit(&restart_with(&cluster, &lines), 0, &[]);
+
+        let line = written(&cluster, "plain.sasl.jaas.config");
+        assert!(line.contains("hunter2") && line.contains("user_admin") != is_omitted, "{line}");
+    }
+}
+
+#[test]
+fn reference_stays_if_the_command_declares_providers() {
+    let line = format!(r#"listener.name.client.plain.sasl.jaas.config={PLAIN} user_a="${{env:A}}" user_b="$(B)";"#);
+    let cluster = cluster_with(&listeners(TLS, &sasl("PLAIN")), &line);
+    assert_exit(&cluster.init(&[POD_VARIABLE, ("KRAFTLET_OWN_PROVIDERS", "true")]), 0, &[]);
+
+    let line = written(&cluster, "plain.sasl.jaas.config");
+    assert!(line.contains("user_a") && !line.contains("user_b"), "{line}");
+}
+
+#[test]
+fn placeholder_of_nodes_or_agents_stops_only_a_new_cluster() {
+    let settings = listeners(&sasl("PLAIN"), TLS);
+    let line = |node: &str, agent: &str| {
+        let users = format!(r#"username="node" password="{node}" user_node="{node}" user_agent="{agent}""#);
+        format!(r#"listener.name.internal.plain.sasl.jaas.config={PLAIN} {users} user_other="$(C)";"#)
+    };
+
+    for (lines, user) in [(line("$(A)", "hunter2"), "user_node"), (line("hunter2", "${env:B}"), "user_agent")] {
+        let cluster = cluster_with(&(settings.clone() + AGENT_LOGIN), "");
+        assert_exit(&restart_with(&cluster, &lines), 64, &["[PasswordIsPlaceholder]"]);
+        assert!(cluster.files("pods").is_empty());
+
+        assert_exit(&restart_with(&cluster, &line("hunter2", "hunter2")), 0, &[]);
+        assert_eq!(severity_in_doctor(&cluster, "PasswordIsPlaceholder"), Value::Null);
+        assert_exit(&restart_with(&cluster, &lines), 0, &[]);
+
+        let files = text(&cluster.files("pods/demo-0/run").into_values().flatten().collect::<Vec<u8>>());
+        assert!(files.contains(user) && !files.contains("user_other"));
+        assert_eq!(severity_in_doctor(&cluster, "PasswordIsPlaceholder"), "critical");
+        let _sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
+        status_with(&cluster, &[POD_VARIABLE], "PasswordIsPlaceholder");
+    }
+}
+
+#[test]
+fn placeholder_becomes_no_scram_credential() {
+    let cluster =
+        cluster_with("scramUsers: [{name: a, mechanism: SCRAM-SHA-512, passwordFile: FOLDER/password}]\n", "");
+    fs::write(cluster.path("password"), "${PASSWORD}\n").unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["[PasswordIsPlaceholder]"]);
+}
+
+#[test]
+fn file_with_a_password_is_not_readable_by_others() {
+    for (password, want) in [("hunter2", 0o644), ("hunter2${y:z}", 0o440)] {
+        let line = format!(r#"listener.name.internal.plain.sasl.jaas.config={PLAIN} user_a="{password}";"#);
+        let cluster = cluster_with(&listeners(&sasl("PLAIN"), TLS), &line);
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+
+        for name in ["server.properties", "tools.properties"] {
+            let file = cluster.path("pods/demo-0/run").join(name);
+            assert_eq!(fs::read_to_string(&file).unwrap().contains("hunter2"), want == 0o440, "{name}");
+            assert_eq!(mode(&file), want, "{name}");
+        }
+    }
 }
 
 /// `want` is a part of the only warning about the listener, or empty for none.
@@ -296,7 +445,8 @@ fn rules_for_tokens_follow_the_release() {
     check_tokens("4.3.1", &[keys, &validator.replace("Jwt", "JWT")], "does not start");
     check_tokens("4.3.1", &[keys, &validator.replace("@.", "")], "does not start");
 
-    check_tokens("4.1.1", &[keys], "accepts unsigned");
+    check_tokens("4.1.1", &[keys], "");
+    check_tokens("4.1.1", &[keys, &validator.replace("Broker", "Default")], "accepts unsigned");
     check_tokens("4.1.1", &[keys, validator], "");
     check_tokens("4.1.2", &[keys], "");
     check_tokens("4.1.2", &[keys, &validator.replace("Broker", "Client")], "accepts unsigned");
@@ -313,7 +463,7 @@ fn rules_for_tokens_follow_the_release() {
 fn missing_token_handler_is_named_before_a_restart() {
     let settings = fs::read_to_string(LocalCluster::new(&[]).path("cluster.yaml")).unwrap();
     let warnings = webhook_warnings(&(settings + &listeners(TLS, &sasl("OAUTHBEARER")))).concat();
-    assert!(warnings.contains("unless the pod's variables or files have it [UnsignedTokensAccepted]"), "{warnings}");
+    assert!(warnings.contains("unless the pod's variables or files have it [TokenLoginClosed]"), "{warnings}");
 }
 
 #[test]

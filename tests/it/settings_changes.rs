@@ -113,6 +113,17 @@ async fn listener_between_nodes_does_not_change_in_place() {
 }
 
 #[tokio::test]
+async fn brokers_do_not_move_to_a_listener_that_demotes_them() {
+    let trust = "certificates: {node: {source: {signer: {}}, trust: [/a]}}\n";
+    let before = listeners(&[CONTROLLER, INTERNAL, CLIENT]) + trust;
+    let swapped = ["name: INTERNAL, port: 9091, for: [clients]", "name: CLIENT, port: 9092, for: [brokers]"];
+    let after = listeners(&[CONTROLLER, swapped[0], swapped[1]]) + trust;
+
+    let named = |settings: &str| format!("{settings}superUsers: ['User:CN=events-node']");
+    assert_stages("would be User:CN=events-node", &[&before, &named(&before), &named(&after), &after]).await;
+}
+
+#[tokio::test]
 async fn tls_is_switched_on_in_the_stages_of_the_guide() {
     let with_tls = "authorizer: none\n".to_owned()
         + &listeners(&[CONTROLLER, "name: PLAINTEXT, port: 9092, for: [brokers, clients]"]);

@@ -34,7 +34,7 @@ fn mounted_pki(context: &CaseContext<'_>) -> Result<()> {
         let key = fs::read_to_string(pki.key(&name))?;
         context.verify("the key is in PKCS #1 format", key.contains("BEGIN RSA PRIVATE KEY"))?;
         let folder = context.folder.join(format!("mounted/demo-{id}"));
-        pki.mount(&name, &folder, &["intermediate"], &["older-root", "root"])?;
+        pki.mount(&name, &folder, &["intermediate"], &["older-root", "intermediate"])?;
     }
     cluster.bring_up()?;
     let client = cluster.client()?;
@@ -72,7 +72,7 @@ fn rejected_certificates(context: &CaseContext<'_>) -> Result<()> {
     // Init must accept a valid certificate that was created in the same way. So the others were rejected for their
     // faults.
     pki.leaf("intermediate", "good", "demo-node", &address, TWENTY_DAYS)?;
-    pki.mount("good", &context.folder.join("mounted/demo-0"), &["intermediate"], &["root"])?;
+    pki.mount("good", &context.folder.join("mounted/demo-0"), &["intermediate"], &["intermediate"])?;
     cluster.init("demo-0")?;
     let properties = cluster.node("demo-0")?.properties_file();
     context.verify("server.properties is written", fs::metadata(properties)?.len() > 0)?;

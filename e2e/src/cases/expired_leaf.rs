@@ -35,7 +35,7 @@ fn mount(cluster: &TestCluster, pki: &OpensslPki, root: &str, name: &str, validi
     for (pod, id, _) in NODES {
         let (leaf, address) = (format!("{pod}-{name}"), format!("IP:{}", cluster.addresses.of_node(id)));
         pki.leaf(&intermediate, &leaf, "demo-node", &address, validity)?;
-        pki.mount(&leaf, &cluster.folder.join("mounted").join(pod), &[&intermediate], &[root])?;
+        pki.mount(&leaf, &cluster.folder.join("mounted").join(pod), &[&intermediate], &[&intermediate])?;
     }
     Ok(())
 }

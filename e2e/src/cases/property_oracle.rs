@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cases::property_oracle_inputs::{OWN_VALIDATOR, OracleInput, generate};
+use crate::cases::property_oracle_inputs::{OracleInput, generate};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::process::{ProcessOutput, output_of, run_command};
 use crate::repository;
@@ -20,11 +20,10 @@ const DOCUMENT: &str = "docs/reference/checks.md";
 
 /// The differences that are intended: the beginning of the row in [`DOCUMENT`], a text in the output of `init` or of
 /// Kafka, and the verdicts of both.
-const DOCUMENTED: [(&str, &str, &str, &str); 7] = [
+const DOCUMENTED: [(&str, &str, &str, &str); 6] = [
     ("a key that kraftlet sets itself", "cannot be set here", "fails", "starts"),
     ("a password as a parameter of a config provider", "would be a secret in plain text", "fails", "starts"),
     ("`authorizer.class.name` that contradicts", "`authorizer: none` in the settings", "fails", "starts"),
-    ("an OAUTHBEARER listener without a validator", "[UnsignedTokensAccepted]", "fails", "unsigned"),
     ("a misspelt key for records", "a new cluster needs a correct key", "fails", "starts"),
     ("a mechanism without a JAAS line", "[JaasLineMissing]", "starts", "fails"),
     ("a class that Kafka does not find", "could not be found", "starts", "fails"),
@@ -141,16 +140,13 @@ impl<'a> InitRunner<'a> {
         Ok((output, format!("{}\t{}", plain_file.display(), folder.join("properties/all.properties").display())))
     }
 
-    /// A new cluster is refused without a validator of tokens, so the first start has one. The second needs none.
     fn plain_file(&mut self, folder: &Path, input: &OracleInput) -> Result<PathBuf> {
         let key = (input.role, input.settings.clone());
         if let Some(file) = self.plain_files.get(&key) {
             return Ok(file.clone());
         }
-        let validator = format!("listener.name.client.oauthbearer.sasl.server.callback.handler.class={OWN_VALIDATOR}");
-        for lines in [vec![validator], Vec::new()] {
-            self.init(folder, &OracleInput { lines, ..input.clone() })?.require_success("init without properties")?;
-        }
+        let plain = OracleInput { lines: Vec::new(), ..input.clone() };
+        self.init(folder, &plain)?.require_success("init without properties")?;
         self.plain_files.insert(key, server_properties(folder));
         Ok(server_properties(folder))
     }

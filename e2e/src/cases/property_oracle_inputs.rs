@@ -21,7 +21,7 @@ struct Choices {
     count: u64,
 }
 
-pub(crate) const OWN_VALIDATOR: &str = "PreflightPropertiesOracle$OwnValidator";
+const OWN_VALIDATOR: &str = "PreflightPropertiesOracle$OwnValidator";
 
 /// Keys with a type that kraftlet sets itself.
 const DERIVED_KEYS: [&str; 5] =

@@ -77,7 +77,7 @@ impl<'a> RenewalFaultTest<'a> {
     fn mount_leaf(&self, ca: &str, name: &str, validity: LeafValidity) -> Result<()> {
         let address = format!("IP:{}", self.cluster.addresses.of_node(0));
         self.pki.leaf(ca, name, "demo-node", &address, validity)?;
-        self.pki.mount(name, &self.mounted, &[ca], &["root"])
+        self.pki.mount(name, &self.mounted, &[ca], &["intermediate"])
     }
 
     fn mount_new_leaf(&mut self) -> Result<()> {

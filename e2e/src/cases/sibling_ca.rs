@@ -66,8 +66,17 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 
 /// Kafka runs all the time.
 fn replace_root_by_issuer(context: &CaseContext<'_>, cluster: &mut TestCluster, pki: &OpensslPki) -> Result<()> {
+    mount_new_leaf(cluster, pki, "refused", "root")?;
+    let settings = cluster.settings_file();
+    context.verify("init refuses a new cluster", cluster.try_init(POD, &settings, &[])?.code() == 64)?;
+    mount_new_leaf(cluster, pki, "formatting", "issuer")?;
+    cluster.init(POD)?;
+
     mount_new_leaf(cluster, pki, "first", "root")?;
-    context.verify("init warns", cluster.init(POD)?.output().contains("[TrustAnchorAboveIssuer]"))?;
+    context.verify(
+        "with a formatted disk, init warns",
+        cluster.init(POD)?.output().contains("[TrustAnchorAboveIssuer]"),
+    )?;
     cluster.start_pod(POD)?;
     cluster.wait_for_all_brokers()?;
     let on_all = |access| [9091, 9092, 9093].map(|port| (port, access));
@@ -103,9 +112,9 @@ fn trust_root_for_clients(
         node.check_presented_leaf(&pki.identity(leaf), &pki.fingerprint(leaf)?)
     })?;
     let want =
-        [(9091, Access::Rejected), (9093, Access::Rejected), (9092, Access::Unprivileged), (9094, Access::SuperUser)];
-    expect_access(context, cluster, "as-node", &want)?;
-    expect_access(context, cluster, "as-admin", &want)?;
+        |on_open| [(9091, Access::Rejected), (9093, Access::Rejected), (9092, Access::Unprivileged), (9094, on_open)];
+    expect_access(context, cluster, "as-node", &want(Access::Unprivileged))?;
+    expect_access(context, cluster, "as-admin", &want(Access::SuperUser))?;
     let message = expect_condition(context, node, "SuperUsersFromOtherCa")?;
     context.verify("the warning is about the other listener", message.starts_with("listener OPEN "))
 }

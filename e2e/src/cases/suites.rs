@@ -58,6 +58,7 @@ const PACKAGING: &[&str] = &[
     "source/bare-machine",
     "source/dockerfile",
     "install/",
+    "kafka/strangers",
     "kubernetes/upgrade-from-release/",
 ];
 

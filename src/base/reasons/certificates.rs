@@ -505,7 +505,8 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
 
     /// The nodes trust a CA above their issuer. Every CA below it can issue a certificate of a node.
     ///
-    /// Make the issuer the only trust anchor: see [Use your own CA](../how-to/own-ca.md#what-the-nodes-trust).
+    /// Make the issuer the only trust anchor, [with the signer](../how-to/own-ca.md#what-the-nodes-trust) or [with another
+    /// source](certificate-sources.md#intermediate-cas).
     TrustAnchorAboveIssuer,
 
     /// The old and new CAs together are more than the 300 that a truststore may have.

@@ -93,6 +93,11 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Write the password to the Secret again.
     PasswordInvalid,
 
+    /// A user's password is only a placeholder, such as `$(NAME)`, so anybody can log in with that text.
+    ///
+    /// [Give the user a real password](checks.md#referenced-passwords), and restart the pods.
+    PasswordIsPlaceholder,
+
     /// The password of a SASL/PLAIN user is a config provider's reference. If Kafka cannot resolve it, anybody can log in
     /// with the text of the reference.
     ///
@@ -180,6 +185,11 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     ///
     /// Type the value again in plain text. A password that Kafka has stored must be changed there too.
     TextSuspicious,
+
+    /// An OAUTHBEARER listener cannot verify tokens, so kraftlet has made it reject all of them.
+    ///
+    /// [Set the key in the message](checks.md#oauthbearer-kerberos-and-authorizers), and restart the brokers.
+    TokenLoginClosed,
 
     /// An OAUTHBEARER listener verifies no signature, so anybody can log in as any user.
     ///

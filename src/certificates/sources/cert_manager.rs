@@ -250,7 +250,7 @@ impl CertManagerClient {
         let anchors = if status.ca.is_empty() {
             spec.anchors_without_ca(&chain).unwrap_or_default()
         } else {
-            certificates(&name, "ca", &status.ca)?
+            spec.without_roots(&chain, certificates(&name, "ca", &status.ca)?)
         };
         let leaf = chain.remove(0);
         if !key.matches(&leaf) {

@@ -62,7 +62,8 @@ impl MountedFolder {
             }
             (content, _) => parse(&ca, content, pki::parse_public_pem),
         };
-        let anchors = spec.all_anchors(anchors.map_err(|error| errors.push(error)).unwrap_or_default());
+        let anchors = anchors.map_err(|error| errors.push(error)).unwrap_or_default();
+        let anchors = spec.all_anchors(spec.without_roots(chain.as_deref().unwrap_or_default(), anchors));
         // Key and chain may be in one file, whose error is reported once.
         errors.dedup_by_key(|error| error.to_string());
         let bundle =

@@ -1,11 +1,13 @@
 //! Changes after which nodes may not trust or authorize each other.
 
 use crate::base::Finding;
+use crate::cluster::access_rules::broker_lines;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::change::update::{NodeConnection, SettingsUpdate, changed_keys, needs_care, needs_stages};
 use crate::cluster::derived_properties::super_users;
 use crate::cluster::listener_settings::ClientAuth;
 use crate::cluster::model::Cluster;
+use crate::cluster::principal_mapping::demoted_principals;
 use crate::cluster::settings::Authorizer;
 
 pub(super) fn issuers(update: SettingsUpdate<'_>) -> Vec<Finding> {
@@ -89,7 +91,8 @@ fn denied_principal(NodeConnection { client, server, used, served }: NodeConnect
     let served = served.filter(|served| served.security_protocol == used.security_protocol)?;
     let certificate = if served.client_auth == ClientAuth::None { None } else { client.certificate(used) };
     let principal = certificate.map_or_else(|| "User:ANONYMOUS".to_owned(), CertificateConfig::principal);
-    (!used.security_protocol.has_sasl() && denies(server, &principal)).then_some(principal)
+    let is_demoted = demoted_principals(server, served, &broker_lines(server)).contains(&principal);
+    (!used.security_protocol.has_sasl() && (is_demoted || denies(server, &principal))).then_some(principal)
 }
 
 fn principal_keys(NodeConnection { client, server, used, served }: NodeConnection<'_>) -> Option<String> {

@@ -84,8 +84,7 @@ fn new_refusals(update: SettingsUpdate<'_>) -> Vec<Finding> {
     if new.is_empty() {
         return Vec::new();
     }
-    let refuse =
-        |message| Finding::refusal(Reason::PropertiesInvalid, format!("init would refuse the next pod: {message}"));
+    let refuse = |message: &String| Finding::refusal(Reason::PropertiesInvalid, message.clone());
     new.difference(&refusals(update, update.before)).map(refuse).collect()
 }
 

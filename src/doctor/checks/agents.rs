@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use crate::agent_api::AgentError;
 use crate::base::reporting::{BoundedText, HealthCondition, rfc3339};
 use crate::base::{Reason, error_chain};
+use crate::cluster::OPEN_LOGIN_REASONS;
 use crate::cluster::ProcessRoles;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
@@ -252,7 +253,7 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     let HealthCondition { reason, message, since, deadline, .. } = condition;
     let checked = CheckedObject::of_pod(condition_area(condition, snapshot), pod, "condition");
     let report = format!("reported by the agent of {pod} since {:.0}", rfc3339(*since));
-    let found = if condition.affects_service(now) || *reason == Reason::UnsignedTokensAccepted {
+    let found = if condition.affects_service(now) || OPEN_LOGIN_REASONS.iter().any(|open| *reason == *open) {
         checked.critical(reason.clone(), message).with_evidence(report)
     } else if !condition.has_deadline() {
         checked.warning(reason.clone(), message).with_evidence(report)

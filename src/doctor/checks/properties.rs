@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::base::Reason;
 use crate::base::disk::FileContent;
-use crate::cluster::{PropertyDifference, PropertyLine};
+use crate::cluster::{PropertyDifference, ServerProperties};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::health::Snapshot;
 use crate::kafka::KafkaVersion;
@@ -41,20 +41,19 @@ const IDENTITY_KEYS: [&str; 6] = [
 /// The suffix of the key that configures a listener's engine (KIP-519).
 const ENGINE_KEY: &str = ".ssl.engine.factory.class";
 
-/// A critical finding for each listener at which anybody can log in as any user.
-pub(crate) fn unsigned_tokens(pod: &str, release: KafkaVersion, lines: &[PropertyLine]) -> Vec<DoctorFinding> {
+/// The logins that admit anybody, that may do so, or that admit nobody.
+pub(crate) fn logins(pod: &str, release: KafkaVersion, properties: &ServerProperties) -> Vec<DoctorFinding> {
     let checked = CheckedObject::of_pod(DoctorArea::Files, pod, "server.properties");
-    let value = |key: &str| lines.iter().find(|line| line.key == key).map(|line| line.value.trim());
-    let findings = cluster::unsecured_token_findings(Some(release), value).into_iter();
-    findings.map(|found| checked.critical(found.reason, found.message).with_next(NextCommand::Explain)).collect()
-}
-
-/// A warning for each JAAS line in which a missing password would become a public one.
-pub(crate) fn password_references(pod: &str, lines: &[PropertyLine]) -> Vec<DoctorFinding> {
-    let checked = CheckedObject::of_pod(DoctorArea::Files, pod, "server.properties");
-    let properties = lines.iter().map(|line| (line.key.as_str(), line.value.as_str()));
-    let findings = cluster::password_reference_findings(properties).into_iter();
-    findings.map(|found| checked.warning(found.reason, found.message).with_next(NextCommand::Explain)).collect()
+    let mut findings = Vec::new();
+    for found in cluster::login_findings(Some(release), &properties.values()) {
+        let finding = if cluster::OPEN_LOGIN_REASONS.contains(&found.reason) {
+            checked.critical(found.reason, found.message)
+        } else {
+            checked.warning(found.reason, found.message)
+        };
+        findings.push(finding.with_next(NextCommand::Explain));
+    }
+    findings
 }
 
 /// The keys that a dynamic config overrides, and those that the pod's agent applies while Kafka runs.

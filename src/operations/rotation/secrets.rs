@@ -170,7 +170,7 @@ impl<'a> CaSecrets<'a> {
             return Ok(Err(self.missing(name, "want your CA there: docs/how-to/own-ca.md")));
         };
         let now = self.session.now().await;
-        let imported = state::parse_input(&self.owner, &input)
+        let imported = state::parse_input_with_choice(&self.owner, &input, secret.trusts_only_issuer())
             .and_then(|input| state::import_ca(&self.owner, secret, &input, now));
         Ok(imported.map_err(|error| error.context(format!("the signer refuses Secret {name}"))))
     }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{
-    Authorizer, ClientAuth, Cluster, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address, host_port,
-    super_users,
+    Authorizer, ClientAuth, Cluster, ConfiguredSource, Issuer, Listener, TemplateError, bootstrap_address,
+    broker_lines, demoted_principals, host_port, super_users,
 };
 use crate::on_call::date;
 use crate::pki::Certificate;
@@ -144,6 +144,9 @@ pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str) ->
     }
     if !listener.allows_super_users && super_users(cluster).contains(&principal) {
         return format!("Listener {} has no super users: the principal is User:unprivileged:CN={name}.", listener.name);
+    }
+    if demoted_principals(cluster, listener, &broker_lines(cluster)).contains(&principal) {
+        return format!("Listener {} trusts further CAs: the principal is User:unprivileged:CN={name}.", listener.name);
     }
     if cluster.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
         return format!("The principal {principal} may do everything.");

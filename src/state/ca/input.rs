@@ -54,12 +54,21 @@ pub(crate) fn parse_input_name(name: &str) -> Result<String, &'static str> {
 
 /// The CA of a user's Secret. Whatever remains in it from a time when it was the signer's is ignored.
 pub fn parse_input(owner: &CaOwner, secret: &CaSecret) -> Result<IssuingCa, ReportedError> {
+    parse_input_with_choice(owner, secret, false)
+}
+
+/// The same for a cluster that may have chosen [`CaSecret::trusts_only_issuer`].
+pub(crate) fn parse_input_with_choice(
+    owner: &CaOwner,
+    secret: &CaSecret,
+    trusts_only_issuer: bool,
+) -> Result<IssuingCa, ReportedError> {
     let secret = secret.to_input();
     let stated = parse_ca_secret(&secret)?;
 
     let name = &secret.metadata.name;
     match secret.ordered_anchors() {
-        None if *name == owner.to_string() => return Ok(stated),
+        None if *name == owner.to_string() && !trusts_only_issuer => return Ok(stated),
         None | Some("issuer") => {}
         Some(other) => {
             let message = format!("Secret {name} has {ANCHORS}: \"{other:.32}\"; want issuer, or no such annotation");

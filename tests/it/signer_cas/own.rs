@@ -12,7 +12,8 @@ use crate::signer_cas::{
     secret, wait_until_lost,
 };
 use crate::support::aged_ca::aged_ca;
-use crate::support::signer_bench::TRUST;
+use crate::support::signer_bench::{SignerTestBench, TRUST};
+use crate::support::wait::wait_for;
 
 #[test]
 fn overwritten_ca_goes_through_the_stages() {
@@ -104,10 +105,55 @@ fn same_key_needs_no_stages() {
 }
 
 #[test]
+fn new_cluster_trusts_only_its_intermediate_ca() {
+    let root = company_ca();
+    let [first, second] = [issuer_below(&root), issuer_below(&root)];
+    let mut bench = SignerTestBench::start(FLAGS);
+    overwrite(&bench, &first, &[&root]);
+    expect(&bench, &first, &[&first]);
+    assert_eq!(bench.objects.get(TRUST).unwrap()["data"]["events.roots.pem"], root.certificate);
+
+    // The choice outlasts the signer, its copy, and the CA.
+    bench.kill_signers();
+    bench.objects.remove(&copy_path(SECRET));
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &first, &[&first]);
+
+    bench.kill_signers();
+    overwrite(&bench, &second, &[&root]);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, &first, &[&first, &second]);
+}
+
+#[test]
+fn restored_cluster_keeps_the_root_that_its_nodes_know() {
+    let root = company_ca();
+    let issuer = issuer_below(&root);
+    let mut bench = running_with_root(&issuer, &root);
+
+    bench.kill_signers();
+    bench.objects.remove(&copy_path(SECRET));
+    bench.objects.remove(TRUST);
+    bench.start_signer("one", FLAGS);
+    wait_for("a leaf", || bench.fetch().ok());
+    expect(&bench, &issuer, &[&root]);
+}
+
+/// A cluster whose nodes have always trusted `ca.crt`.
+fn running_with_root(issuer: &TestCa, root: &TestCa) -> SignerTestBench {
+    let mut bench = SignerTestBench::without_signer();
+    overwrite(&bench, issuer, &[root]);
+    publish(&bench, &root.certificate);
+    bench.start_signer("one", FLAGS);
+    expect(&bench, issuer, &[root]);
+    bench
+}
+
+#[test]
 fn root_in_ca_crt_stays_trusted_until_the_annotation() {
     let root = company_ca();
     let [first, second] = [issuer_below(&root), issuer_below(&root)];
-    let bench = start_with(&first, &root);
+    let bench = running_with_root(&first, &root);
 
     overwrite(&bench, &second, &[&root]);
     await_import(&bench);

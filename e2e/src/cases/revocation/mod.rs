@@ -40,7 +40,7 @@ const FIRST: &str = "demo-0";
 const RESTARTED: &str = "demo-2";
 
 const SETTINGS: &str = "    trust: [\"@/pki/clients.crt\"]\n    crls: [\"@/pki/clients.crl\"]\n\
-    superUsers: [\"User:CN=shop\", \"User:CN=load\"]\n";
+    superUsers: [\"User:CN=shop\", \"User:CN=load\", \"User:CN=demo-node\"]\n";
 
 /// The early socket has the SSL context from before the change, and so resumes its session.
 const ALL_REFUSED: &str = "open:refused early:refused,resumed later:refused";

@@ -124,12 +124,7 @@ fn consume_with_token(node: &GuideNode, topic: &str) -> Result<ProcessOutput> {
     let of_guide = node.block("how-to/sasl.md#OAuth", "properties")?;
     let client = node.cluster.client_with(|written| written.replace(":9092", &port) + &of_guide)?;
 
-    let mut java = node.cluster.release.program("ClusterClient");
-    java.env(
-        "JAVA_TOOL_OPTIONS",
-        format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}/token", node.issuer.url),
-    );
-    run_command(java.arg(client.properties).args(["consume", topic, "10"]))
+    run_command(node.token_client("ClusterClient").arg(client.properties).args(["consume", topic, "10"]))
 }
 
 /// The node has restarted without the file of `reports`.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -28,7 +29,12 @@ pub(super) struct GuideNode {
 
 impl GuideNode {
     pub(super) fn new(context: &CaseContext<'_>) -> Result<Self> {
-        let cluster = small_cluster(context, "4.4.0", SmallLayout::Combined(1), LOCAL_CA)?;
+        Self::with_replicas(context, 1)
+    }
+
+    /// The other nodes have the same values.
+    pub(super) fn with_replicas(context: &CaseContext<'_>, replicas: u32) -> Result<Self> {
+        let cluster = small_cluster(context, "4.4.0", SmallLayout::Combined(replicas), LOCAL_CA)?;
         let mut settings = parse_yaml(&fs::read_to_string(cluster.settings_file())?)?;
         merge(&mut settings, &read_yaml("manifests/kafka/values.yaml")?["settings"]);
 
@@ -60,23 +66,39 @@ impl GuideNode {
     }
 
     pub(super) fn init(&mut self) -> Result<ProcessOutput> {
+        self.init_pod(POD)
+    }
+
+    pub(super) fn init_pod(&mut self, pod: &str) -> Result<ProcessOutput> {
         let file = self.cluster.settings_file();
         fs::write(&file, self.settings.to_string())?;
 
         let variables = self.variables()?;
         let variables = Vec::from_iter(variables.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        self.cluster.try_init(POD, &file, &variables)
+        self.cluster.try_init(pod, &file, &variables)
     }
 
     /// Fails if Kafka ends before it serves.
     pub(super) fn start_kafka(&mut self) -> Result<()> {
-        let node = self.cluster.node(POD)?;
+        self.launch_kafka(POD)?;
+        self.cluster.wait_for_all_brokers()
+    }
+
+    pub(super) fn launch_kafka(&mut self, pod: &str) -> Result<()> {
+        let node = self.cluster.node(pod)?;
         let mut java =
             self.cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
         java.env("JAVA_TOOL_OPTIONS", &self.variables()?["KAFKA_OPTS"]);
 
-        self.cluster.node_mut(POD)?.kafka.start(&mut java)?;
-        self.cluster.wait_for_all_brokers()
+        self.cluster.node_mut(pod)?.kafka.start(&mut java)
+    }
+
+    /// A Java client that may fetch tokens from the issuer.
+    pub(super) fn token_client(&self, program: &str) -> Command {
+        let mut java = self.cluster.release.program(program);
+        let option = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}/token", self.issuer.url);
+        java.env("JAVA_TOOL_OPTIONS", option);
+        java
     }
 
     pub(super) fn port(&self, listener: &str) -> Result<u16> {

@@ -5,6 +5,7 @@ mod login;
 mod guide_node;
 mod guide;
 mod token_rules;
+mod strangers;
 
 use crate::harness::case::{CaseTag, TestCase};
 
@@ -12,5 +13,6 @@ pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/logins", 2, guide::run),
         TestCase::standalone(CaseTag::Kafka, "kafka/token-rules", 2, token_rules::run),
+        TestCase::standalone(CaseTag::Kafka, "kafka/strangers", 4, strangers::run),
     ]
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use regex::Regex;
 use serde_json::json;
 
@@ -15,20 +15,26 @@ use crate::testbed::release::KafkaRelease;
 enum TokenOutcome {
     Verifies,
     AcceptsForgery,
+    RejectsAll,
     DoesNotStart,
 }
 
 const NO_EDIT: (&str, &str) = ("^$", "");
-const NO_VALIDATOR: (&str, &str) = ("jwt.validator.class", "unused");
+const DEFAULT_VALIDATOR: (&str, &str) = ("BrokerJwt", "DefaultJwt");
 const NO_VALIDATOR_OR_KEYS: (&str, &str) = ("(jwt.validator|jwks.endpoint)", "unused.$1");
+const NO_CLASSES: (&str, &str) = ("(jwt.validator|callback.handler)", "unused.$1");
+const NO_CLASSES_OR_KEYS: (&str, &str) = ("(jwt.validator|callback.handler|jwks.endpoint)", "unused.$1");
 
 /// A release, and a replacement in the guide's properties.
 const TRIALS: &[(&str, (&str, &str), TokenOutcome)] = &[
-    ("3.9.2", NO_VALIDATOR, TokenOutcome::Verifies),
+    ("3.9.2", NO_CLASSES, TokenOutcome::Verifies),
+    ("3.9.2", NO_CLASSES_OR_KEYS, TokenOutcome::RejectsAll),
     ("4.1.1", NO_EDIT, TokenOutcome::Verifies),
-    ("4.1.1", NO_VALIDATOR, TokenOutcome::AcceptsForgery),
-    ("4.1.1", ("sasl.oauthbearer.jwt", "oauthbearer.$0"), TokenOutcome::AcceptsForgery),
-    ("4.1.2", NO_VALIDATOR, TokenOutcome::Verifies),
+    ("4.1.1", NO_CLASSES, TokenOutcome::Verifies),
+    ("4.1.1", NO_CLASSES_OR_KEYS, TokenOutcome::RejectsAll),
+    ("4.1.1", ("sasl.oauthbearer.jwt", "oauthbearer.$0"), TokenOutcome::Verifies),
+    ("4.1.1", DEFAULT_VALIDATOR, TokenOutcome::AcceptsForgery),
+    ("4.1.2", DEFAULT_VALIDATOR, TokenOutcome::Verifies),
     ("4.1.2", NO_VALIDATOR_OR_KEYS, TokenOutcome::AcceptsForgery),
     ("4.3.1", ("expected.issuer", "unused"), TokenOutcome::Verifies),
     ("4.3.1", NO_VALIDATOR_OR_KEYS, TokenOutcome::DoesNotStart),
@@ -75,6 +81,8 @@ fn predict(context: &CaseContext<'_>, node: &mut GuideNode) -> Result<TokenOutco
         TokenOutcome::DoesNotStart
     } else if output.contains("[UnsignedTokensAccepted]") {
         TokenOutcome::AcceptsForgery
+    } else if output.contains("[TokenLoginClosed]") {
+        TokenOutcome::RejectsAll
     } else {
         TokenOutcome::Verifies
     })
@@ -87,7 +95,12 @@ fn observe(node: &mut GuideNode) -> Result<TokenOutcome> {
         return Ok(TokenOutcome::DoesNotStart);
     }
 
-    ensure!(node.connect("TOKEN")?.bearer(&node.issuer.valid_token()?)?, "a valid token is rejected");
-    let accepts_forgery = node.connect("TOKEN")?.bearer(&node.issuer.token_of_other_key()?)?;
-    Ok(if accepts_forgery { TokenOutcome::AcceptsForgery } else { TokenOutcome::Verifies })
+    let accepts = |token: &str| node.connect("TOKEN")?.bearer(token);
+    Ok(if accepts(&node.issuer.token_of_other_key()?)? || accepts(&node.issuer.unsigned_token())? {
+        TokenOutcome::AcceptsForgery
+    } else if accepts(&node.issuer.valid_token()?)? {
+        TokenOutcome::Verifies
+    } else {
+        TokenOutcome::RejectsAll
+    })
 }

@@ -60,6 +60,7 @@ pub(super) const EARLIER_CLUSTER_IDS: &str = "earlier-cluster-ids";
 
 pub(super) const INPUT: &str = "kraftlet.dev/ca-input";
 pub(super) const INPUT_REFUSED: &str = "kraftlet.dev/input-refused";
+const ISSUER_ONLY: &str = "kraftlet.dev/issuer-only";
 const KEY_KEPT: &str = "kraftlet.dev/key-kept";
 const NODE_NAMES: &str = "kraftlet.dev/node-names";
 const RETIRED: &str = "retired-cas";
@@ -200,6 +201,15 @@ impl CaSecret {
 
     pub(crate) fn set_input_refusal(&mut self, message: Option<&str>) {
         self.set_annotation(INPUT_REFUSED, message);
+    }
+
+    /// Whether a copy reads its input as if that had [`ANCHORS`]. It is chosen with the first CA of a cluster.
+    pub(crate) fn trusts_only_issuer(&self) -> bool {
+        self.annotation(ISSUER_ONLY).is_some()
+    }
+
+    pub(crate) fn set_trusts_only_issuer(&mut self, is_chosen: bool) {
+        self.set_annotation(ISSUER_ONLY, is_chosen.then_some("true"));
     }
 
     /// Whether the last import has brought no new key, although it looks like a change of the CA.
