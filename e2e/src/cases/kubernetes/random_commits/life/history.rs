@@ -11,7 +11,9 @@ use crate::cases::kubernetes::random_commits::commit::{Commit, ValueChange};
 use crate::cases::kubernetes::random_commits::life::advice::{AdviceShell, BACKUP_FILE};
 use crate::cases::kubernetes::random_commits::life::copy::{ClusterCopy, StartedCluster, list_cas};
 use crate::cases::kubernetes::random_commits::life::kubelet::{KubeletStandIn, PreparedPod};
-use crate::cases::kubernetes::random_commits::life::rules::{ADVICE_RULE, COST_RULE, LifeChecker, RESTORE_RULE};
+use crate::cases::kubernetes::random_commits::life::rules::{
+    ADVICE_RULE, COST_RULE, EMPTY_RULE, LifeChecker, RESTORE_RULE,
+};
 use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPart, Subset};
 use crate::cases::kubernetes::random_commits::life::{advice, rules};
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, nodes, text};
@@ -96,6 +98,7 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
             LifeStep::Uninstall => self.uninstall()?,
             LifeStep::Install => self.install()?,
             LifeStep::ReinstallWithoutValues => return self.reinstall_without_values(),
+            LifeStep::EmptyOneDisk(number) => return self.empty_one_disk(*number),
             LifeStep::RotateCa => return self.rotate_ca(),
             LifeStep::RestoreEarlierCas => {
                 self.delete(&list_cas(self.kafka)?)?;
@@ -129,6 +132,26 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         // Also if no pod has tried to start, because the webhook would refuse these values beside restored settings.
         self.write_property(for_ever)?;
         Ok(outcome)
+    }
+
+    /// No Kafka runs that could copy the replicas, so the disk gets its files back afterwards.
+    fn empty_one_disk(&mut self, number: usize) -> Result<LifeOutcome> {
+        let outcome = self.start_as_advised()?;
+        if outcome != LifeOutcome::Started {
+            return Ok(outcome);
+        }
+        let mut brokers = self.expected_pods()?;
+        brokers.retain(|pod| !pod.contains("controller"));
+        let disk = self.kubelet.prepare(&brokers)?.swap_remove(number % brokers.len()).disk;
+        let files = disk.read()?;
+
+        self.kafka.kubectl(&["delete", "pods", "--all"])?;
+        disk.replace_files(&Default::default())?;
+        self.start()?;
+        ensure!(disk.read()?.is_empty(), EMPTY_RULE);
+
+        disk.replace_files(&files)?;
+        self.start_as_advised()
     }
 
     fn write_property(&mut self, line: &str) -> Result<()> {

@@ -12,7 +12,8 @@ use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPar
 use crate::cases::retention::RETENTION_NOTE;
 
 pub(super) fn regressions(history: &mut LifeHistory<'_, '_>) -> Result<()> {
-    let lives: [(&str, LifeStep, &[&str]); 8] = [
+    let lives: [(&str, LifeStep, &[&str]); 9] = [
+        ("after a crash with one empty disk", LifeStep::EmptyOneDisk(0), &[]),
         ("after a rotation", LifeStep::RotateCa, &[]),
         ("with the retired CA", LifeStep::RestoreEarlierCas, &["ca-revision"]),
         ("without the state", restore(false, &[Disks, Git]), &["patch configmap"]),

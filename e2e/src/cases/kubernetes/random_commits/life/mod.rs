@@ -8,6 +8,7 @@
 //! 5. A disk returns to a retired CA only after a confirmation.
 //! 6. A commit keeps the disks. So does an advised command, and also the trust anchors, unless it is meant to change them.
 //! 7. A broker that has kept its records for ever does not start with a shorter retention.
+//! 8. A broker with an empty disk does not start while all other nodes are down.
 
 mod step;
 mod disks;

@@ -18,6 +18,7 @@ pub(super) const RETIRED_RULE: &str = "a disk has returned to a retired CA witho
 pub(super) const RESTORE_RULE: &str = "a complete restore does not give the former cluster";
 pub(super) const COST_RULE: &str = "a step has cost a disk or the trust anchors";
 pub(super) const RETENTION_RULE: &str = "a broker has started with a shorter retention";
+pub(super) const EMPTY_RULE: &str = "a broker has started with an empty disk while all others were down";
 pub(super) const ADVICE_RULE: &str = "the advice does not lead out of a refusal";
 
 pub(super) const ORIGIN_FILE: &str = "kraftlet-origin.json";

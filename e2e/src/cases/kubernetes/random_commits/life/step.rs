@@ -14,6 +14,8 @@ pub(super) enum LifeStep {
     Install,
     /// Of a cluster that keeps its records for ever. The new values have no properties.
     ReinstallWithoutValues,
+    /// All pods are killed, and the disk of the broker with this number is emptied.
+    EmptyOneDisk(usize),
     /// All stages, and then a restart. The earlier copies keep the retired CA.
     RotateCa,
     /// Of the objects in the namespace, with the disks of the claims, and of the cluster's CAs.
@@ -66,7 +68,7 @@ impl LifeStep {
             return Self::Install;
         }
         let subset = Subset::Random { seed: random.u64(..), percent: random.u8(10..100) };
-        match random.u8(..16) {
+        match random.u8(..17) {
             0 => Self::Uninstall,
             1..5 => Self::Delete(subset),
             5 => Self::DeleteNamespace { with_cas: random.bool() },
@@ -75,6 +77,7 @@ impl LifeStep {
             11..13 if is_installed => Self::RotateCa,
             13 => Self::RestoreEarlierCas,
             14 => Self::ReinstallWithoutValues,
+            15 => Self::EmptyOneDisk(random.usize(..3)),
             _ => {
                 let change = generator.change_among(values, |key| COMMITTED_KEYS.contains(&key.path.as_str()));
                 Self::Commit(Commit { changes: vec![change], ..Commit::default() })
