@@ -37,12 +37,13 @@ impl CertificateBundle {
         Some(Self::new(key, chain.next()?, chain.collect(), anchors))
     }
 
-    /// Like [`Self::from_chain`], but sorts the certificates if their names allow only one order.
+    /// Like [`Self::from_chain`], but drops repeated certificates, and sorts the others if their names allow only one order.
     pub fn from_unordered_chain(
         key: PrivateKey,
         chain: Vec<Certificate>,
         anchors: impl IntoIterator<Item = Certificate>,
     ) -> Option<Self> {
+        let chain = without_duplicates(chain);
         let ordered = pki::sort_chain(&chain);
         let was_reordered = ordered.is_some();
         Some(Self { was_reordered, ..Self::from_chain(key, ordered.unwrap_or(chain), anchors)? })
@@ -93,7 +94,7 @@ impl CertificateBundle {
     }
 }
 
-fn without_duplicates(anchors: impl IntoIterator<Item = Certificate>) -> Vec<Certificate> {
+fn without_duplicates(certificates: impl IntoIterator<Item = Certificate>) -> Vec<Certificate> {
     let mut known = BTreeSet::new();
-    anchors.into_iter().filter(|anchor| known.insert(anchor.fingerprint())).collect()
+    certificates.into_iter().filter(|one| known.insert(one.fingerprint())).collect()
 }

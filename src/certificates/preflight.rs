@@ -553,5 +553,6 @@ mod tests {
         let reordered = "ChainReordered: the certificate file is not in order; it is installed with leaf <leaf> (CN=node) \
                          first, then the issuers";
         check(&[&root, &middle, &leaf], reordered);
+        check(&[&root, &leaf, &middle, &root], reordered);
     }
 }

@@ -1,6 +1,9 @@
 //! A folder that another program fills with `tls.crt`, `tls.key` and `ca.crt`, the names used by cert-manager,
 //! KubeDB and `kubectl create secret tls`.
+//!
+//! This file does I/O.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -43,6 +46,12 @@ impl MountedFolder {
         names
     }
 
+    fn has_java_store(&self) -> bool {
+        let is_store = |path: PathBuf| path.extension().is_some_and(|kind| kind == "jks" || kind == "p12");
+        let mut entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        !self.folder.join(self.chain).exists() && entries.any(|entry| is_store(entry.path()))
+    }
+
     fn read_files(&self, spec: &LeafSpec, read: &mut ReadFile<'_>) -> Result<CertificateBundle, SourceError> {
         let [chain, key, ca] = [self.chain, self.key, self.anchors].map(|name| self.folder.join(name));
         let mut errors = Vec::new();
@@ -72,7 +81,10 @@ impl MountedFolder {
             // The errors of all files are combined. The reason is that of the first one.
             let reason = errors.first().map_or(Reason::FileMissing, SourceError::reason);
             let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
-            let message = format!("certificate folder {}: {}", self.folder.display(), messages.join("; "));
+            let mut message = format!("certificate folder {}: {}", self.folder.display(), messages.join("; "));
+            if self.has_java_store() {
+                message += "; export your keystore as PEM files, as in \"Keep your keystores\" in docs/reference/conversion.md";
+            }
             SourceError::new(reason, message).retryable_if(errors.iter().all(SourceError::is_retryable))
         })
     }
@@ -114,7 +126,6 @@ fn parse<T>(
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
     use std::os::unix::fs::symlink;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::thread;
@@ -176,6 +187,9 @@ mod tests {
             assert_eq!((error.reason().name(), error.is_retryable()), (reason, is_retryable));
         };
         check("DIR/tls.crt is missing; DIR/tls.key is missing; DIR/ca.crt is missing", "FileMissing", true);
+        write(home.path(), "kafka.keystore.jks", "");
+        let error = MountedFolder::new(home.path()).fetch(&spec(), testing::now()).unwrap_err();
+        assert!(error.to_string().contains("Keep your keystores"), "{error}");
         filled(home.path());
         write(home.path(), "ca.crt", "");
         let advice = "want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a file that the \
