@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use crate::base::{HasReason, Reason, ReportedError, Severity};
 use crate::cli::cluster_manifests::{NodeSize, NodeSizes, PodPermission};
 use crate::cli::{cluster_manifests, inject};
-use crate::cluster::{Cluster, ImageProfile, ProcessRoles};
+use crate::cluster::{Cluster, ImageProfile, PoolEntry, ProcessRoles};
 use crate::kafka::ClusterId;
 use crate::kubernetes::{positive_number, quantity_bytes};
 use crate::operations::conversion::{Conversion, ConversionOptions};
@@ -280,8 +280,12 @@ fn settings(
     }
     text.extend(source.map(|source| source.certificates(name, args.lifetime.as_deref())));
 
-    let cluster = cluster::parse_settings("<new cluster>", text.as_bytes())
-        .map_err(|problems| CommandError::new(Exit::Usage, problems.reason(), problems))?;
+    let cluster = cluster::parse_settings("<new cluster>", text.as_bytes()).map_err(|problems| {
+        // The user has to change the input of a conversion, and never sees these lines.
+        let tree = cluster::parse_settings_tree(text.as_bytes()).ok().filter(|_| args.from.is_some());
+        let with_keys = |tree| format!("the manifests lead to invalid settings: {}", problems.with_keys(&tree));
+        CommandError::new(Exit::Usage, problems.reason(), tree.map_or_else(|| problems.to_string(), with_keys))
+    })?;
     Ok((text, cluster))
 }
 
@@ -376,23 +380,19 @@ impl NewClusterArgs {
     }
 
     fn pools(&self) -> String {
-        let pool = |suffix: &str, roles: &str, replicas: u32, first: u32, last: u32| {
-            let node_ids = match self.local {
-                Some(_) => format!("  nodeIds: {{first: {first}, last: {last}}}\n"),
-                None if first > 0 => format!("  nodeIds: {{first: {first}}}\n"),
-                None => String::new(),
-            };
-            format!("- statefulSet: {}{suffix}\n  roles: [{roles}]\n  replicas: {replicas}\n{node_ids}", self.name())
+        let pool = |suffix: &str, roles, replicas: u32, first: u32, last: u32| PoolEntry {
+            first_node_id: first.into(),
+            last_node_id: self.local.as_ref().map(|_| last.into()),
+            ..PoolEntry::new(&format!("{}{suffix}", self.name()), roles, replicas)
         };
         let first = self.first_controller();
-        let pools = match self.mode {
-            NewClusterMode::Combined => pool("", "broker, controller", self.replicas, 0, MAX_LOCAL_NODE_ID),
-            NewClusterMode::Dedicated => {
-                pool("-controller", "controller", self.controllers, first, MAX_LOCAL_NODE_ID)
-                    + &pool("-broker", "broker", self.replicas, 0, first - 1)
-            }
-        };
-        format!("pools:\n{pools}")
+        cluster::render_pools(match self.mode {
+            NewClusterMode::Combined => vec![pool("", ProcessRoles::Combined, self.replicas, 0, MAX_LOCAL_NODE_ID)],
+            NewClusterMode::Dedicated => vec![
+                pool("-controller", ProcessRoles::Controller, self.controllers, first, MAX_LOCAL_NODE_ID),
+                pool("-broker", ProcessRoles::Broker, self.replicas, 0, first - 1),
+            ],
+        })
     }
 
     /// Empty for the default listeners.

@@ -11,6 +11,7 @@ mod client_settings;
 mod settings;
 mod schema_check;
 mod pool;
+mod settings_text;
 mod listener;
 mod certificate;
 mod client_policy;
@@ -96,14 +97,15 @@ pub use password_references::{
     has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, referenced_passwords,
 };
 pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
+pub(crate) use pool::DEFAULT_NODE_ID_COUNT;
 pub use pool::{Pool, ProcessRoles};
 pub use pool_size::{PoolSize, REQUEST_LIFETIME, ScaleDownPolicy, ScaleDownRequest};
 pub use principal_mapping::{
     BUILDER_KEY, RULES_KEY, demoted_principals, has_own_builder, has_rules, is_node_subject, listener_value,
 };
 pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
-pub(crate) use property_keys::key_rejection;
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
+pub(crate) use property_keys::{key_rejection, origin_of_value};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences, without_passwords};
 pub use property_readers::misplaced_properties;
 pub use record_keys::decides_fate_of_records;
@@ -121,6 +123,7 @@ pub use settings::{
     MembershipSettings, QuorumKind, ReloadSetting, ScramUserSettings, StoreType, default_cluster_domain,
     default_run_folder,
 };
+pub(crate) use settings_text::{PoolEntry, PropertyGroups, render_pools, render_property_groups};
 pub use settings_tree::parse_settings_tree;
 pub(crate) use source::SIGNER_ADDRESS;
 pub use source::{ConfiguredSource, Issuer, SIGNER_NAME, mounted_folder};

@@ -37,7 +37,7 @@ pub enum ProcessRoles {
 named_enum!(ProcessRoles: Broker = "broker", Controller = "controller", Combined = "broker,controller");
 
 /// The default number of node ids in a pool. KubeDB also keeps controllers 1000 apart.
-const DEFAULT_NODE_ID_COUNT: u32 = 1000;
+pub(crate) const DEFAULT_NODE_ID_COUNT: u32 = 1000;
 
 /// For all pools: ten times the largest known Kafka clusters. A typing error must not lead to gigabytes of voters.
 pub(crate) const MAX_REPLICAS: u32 = 10_000;

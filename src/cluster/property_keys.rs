@@ -32,7 +32,7 @@ pub(crate) fn key_rejection(key: &str) -> Option<String> {
 }
 
 /// What kraftlet derives the value of a key from; `None` if users can set the key.
-fn origin_of_value(key: &str) -> Option<&'static str> {
+pub(crate) fn origin_of_value(key: &str) -> Option<&'static str> {
     let unprefixed = match key.strip_prefix("listener.name.") {
         Some(rest) => rest.split_once('.').map_or("", |(_, key)| key),
         None => key,

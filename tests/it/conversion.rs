@@ -1,7 +1,8 @@
 //! `kraftlet new-cluster --from`, with the built binary.
 
 use std::fs;
-use std::process::Output;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Output};
 
 use kraftlet::base::yaml;
 use serde_json::{Value, json};
@@ -71,6 +72,36 @@ fn with_script(line: &str) -> (&'static str, String) {
     (SCRIPT, format!("          {line}\n{SCRIPT}"))
 }
 
+/// Kafka's container runs only this script, has the files at `/in`, and has no variable for the retention.
+fn with_files(script: &str, files: &[(&str, &str)]) -> String {
+    let (before, rest) = FORMER.split_once("        - |\n").unwrap();
+    let after = rest.split_once(SCRIPT).unwrap().1;
+    let data = Value::from_iter(files.iter().copied());
+    let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "in"}, "data": data});
+    format!("{before}        - {}\n{after}---\n{config_map}\n", json!(script))
+        .replace("        - {name: KAFKA_LOG_RETENTION_HOURS, value: \"720\"}\n", "")
+        .replace(MOUNTS, &format!("{MOUNTS}        - {{name: in, mountPath: /in}}\n"))
+        .replace(CONTAINERS, &format!("      volumes:\n      - {{name: in, configMap: {{name: in}}}}\n{CONTAINERS}"))
+}
+
+/// Adds the mount of a Secret to the result of [`with_files`].
+fn with_secret(manifests: &str, name: &str) -> String {
+    let volumes = format!("      volumes:\n      - {{name: {name}, secret: {{secretName: {name}}}}}\n");
+    let mounts = format!("{MOUNTS}        - {{name: {name}, mountPath: /{name}}}\n");
+    replaced(&replaced(manifests, "      volumes:\n", &volumes), MOUNTS, &mounts)
+}
+
+fn with_variable(manifests: &str, name: &str, value: &str) -> String {
+    replaced(manifests, ENV, &format!("{ENV}        - {{name: {name}, value: '{value}'}}\n"))
+}
+
+#[track_caller]
+fn assert_refused(manifests: &str, want: &[&str]) {
+    let output = run(manifests, &[]);
+    assert_exit(&output, 64, want);
+    assert_eq!(text(&output.stdout), "");
+}
+
 #[test]
 fn only_what_kraftlet_replaces_is_removed() {
     let converted = convert(FORMER, &[]);
@@ -81,6 +112,7 @@ fn only_what_kraftlet_replaces_is_removed() {
     assert_eq!(settings["pools"], json!([pool]));
     assert_eq!(settings["kafkaVersion"], "3.9.1");
     assert_eq!(settings["bootstrapService"], "orders");
+    assert_eq!(settings["properties"], json!({"all": {"num.partitions": "6"}}));
     assert_ne!(settings["clusterId"], "tB0c1kq9RzuXo3VdA7mJ2w");
     assert_eq!(converted.object("ConfigMap", "orders-kraftlet")["metadata"]["namespace"], "shop");
 
@@ -103,12 +135,19 @@ fn only_what_kraftlet_replaces_is_removed() {
         "removed command, readinessProbe, the variables CLUSTER_ID, KAFKA_LISTENERS,",
         "its listeners (CONTROLLER, OUTSIDE, PLAINTEXT) are lost",
         "so is super.users",
-        "not carried over from a script or template: num.partitions;",
+        "its start script is not carried over",
+        "the container exporter uses a former listener, so the pods may never be ready; move it to a Deployment",
         "Service orders: its port 9094 of the pods has no listener",
         "need a certificate",
         "it contains no Secret",
         "kubectl kraftlet adopt",
     ]);
+    let place = |text: &str| converted.notes.find(text).unwrap();
+    assert!(
+        ["kraftlet adopt", "container exporter", "port 9094", "note:"].map(place).is_sorted(),
+        "{}",
+        converted.notes
+    );
 }
 
 #[test]
@@ -139,16 +178,13 @@ fn log_directory_is_the_former_one_or_inside_it() {
 
 #[test]
 fn what_cannot_work_is_refused_with_the_next_step() {
-    let check = |manifests: &str, want: &[&str]| {
-        let output = run(manifests, &[]);
-        assert_exit(&output, 64, want);
-        assert_eq!(text(&output.stdout), "");
-    };
+    let check = assert_refused;
     let zookeeper = "        - {name: KAFKA_ZOOKEEPER_CONNECT, value: 'zk:2181'}\n";
     check(&changed(&[(ROLES, zookeeper)]), &["uses ZooKeeper", "migrate it first"]);
     check(&changed(&[(IMAGE, "confluentinc/cp-kafka:7.6.1")]), &["has Kafka 3.6; want an image of Kafka 3.7"]);
     check(&changed(&[("kind: StatefulSet", "kind: Deployment")]), &["Deployment orders:", "want a StatefulSet"]);
     check(&changed(&[("- {name: data, mountPath", "- {name: other, mountPath")]), &["add volumeClaimTemplates"]);
+    check(&changed(&[("replicas: 3", "replicas: 0")]), &["StatefulSet orders: it has 0 replicas"]);
     check(&convert(FORMER, &[]).text, &["another cluster id", "inject --check"]);
     check(&changed(&[("controller,broker", "broker")]), &["lacks brokers or controllers"]);
     check("apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n", &["no StatefulSet that runs Kafka"]);
@@ -196,24 +232,23 @@ fn objects_of_the_former_pods_are_copied_and_not_edited() {
 
 #[test]
 fn mounted_properties_stay_in_their_kind_of_object() {
-    let with_file = |kind: &str, field: &str, volume: &str| {
+    let with_file = |kind: &str, field: &str, volume: &str, log_dirs: &str| {
         let file = "node.id=0\nlog.dirs=/var/lib/kafka/data/private\ncompression.type=lz4\n";
         let object =
             json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "file"}, field: {"server.properties": file}});
         let mount = format!("{MOUNTS}        - {{name: file, mountPath: /mnt/shared/config}}\n");
         let volumes = format!("      volumes: [{{name: file, {volume}}}]\n{CONTAINERS}");
-        convert(
-            &format!("{}---\n{object}\n", changed(&[(LOG_DIRS, ""), (MOUNTS, &mount), (CONTAINERS, &volumes)])),
-            &[],
-        )
+        format!("{}---\n{object}\n", changed(&[(LOG_DIRS, log_dirs), (MOUNTS, &mount), (CONTAINERS, &volumes)]))
     };
 
-    let public = with_file("ConfigMap", "data", "configMap: {name: file}");
-    assert_eq!(public.settings()["properties"], json!({"all": {"compression.type": "lz4"}}));
+    let public = convert(&with_file("ConfigMap", "data", "configMap: {name: file}", ""), &[]);
+    assert_eq!(public.settings()["properties"], json!({"all": {"compression.type": "lz4", "num.partitions": "6"}}));
     assert_eq!(public.settings()["storage"]["logDirs"], json!(["/var/lib/kafka/data/private"]));
     assert_eq!(public.kafka()["volumeMounts"].as_array().unwrap().len(), 1);
 
-    let secret = with_file("Secret", "stringData", "secret: {secretName: file}");
+    let in_secret = |log_dirs: &str| with_file("Secret", "stringData", "secret: {secretName: file}", log_dirs);
+    assert_refused(&in_secret(""), &["log.dirs is no literal path outside a Secret", "KAFKA_LOG_DIRS"]);
+    let secret = convert(&in_secret(LOG_DIRS), &[]);
     let copy = secret.object("Secret", "orders-kraftlet-properties");
     assert_eq!(copy["stringData"], json!({"all.properties": "compression.type=lz4\n"}));
     assert_eq!(secret.kafka()["volumeMounts"][1]["mountPath"], "/etc/kraftlet/properties");
@@ -223,15 +258,24 @@ fn mounted_properties_stay_in_their_kind_of_object() {
 
 #[test]
 fn only_init_containers_that_format_are_removed() {
-    let containers = format!(
-        "      initContainers:\n      - {{name: format, image: a, args: [kafka-storage.sh, format]}}\n      \
-         - {{name: owner, image: a, args: [chown, '1000', /data]}}\n{CONTAINERS}"
-    );
-    let converted = convert(&changed(&[(CONTAINERS, &containers)]), &[]);
+    let files = [("format.sh", "kafka-storage.sh \\\n format -t x"), ("setup", "#!/bin/sh\n. /in/format.sh")];
+    let check = |command: &str, is_removed: bool| {
+        let mounts = [json!({"name": "in", "mountPath": "/in"})];
+        let container = json!({"name": "first", "image": "a", "args": ["sh", "-c", command], "volumeMounts": mounts});
+        let init = format!("      initContainers: [{container}]\n{CONTAINERS}");
+        let converted = convert(&replaced(&with_files("true", &files), CONTAINERS, &init), &[]);
 
-    let owner = json!({"name": "owner", "image": "a", "args": ["chown", "1000", "/data"]});
-    assert_eq!(converted.pod()["spec"]["initContainers"], json!([owner]));
-    converted.assert_notes(&["the init container format", "the init container owner stays"]);
+        let want = if is_removed { Value::Null } else { json!([container]) };
+        assert_eq!(converted.pod()["spec"]["initContainers"], want, "{command}");
+        let fate = if is_removed { "is removed" } else { "stays" };
+        converted.assert_notes(&[&format!("warning: StatefulSet orders: the init container first {fate}")]);
+    };
+    check("test -d /data/log || kafka-storage format", true);
+    check("bash /in/format.sh", true);
+    check("exec /in/setup", true);
+    check("cp /agent.jar /shared", false);
+    check("cp /in/format.sh /shared", false);
+    check("kafka-storage.sh random-uuid; echo format", false);
 }
 
 #[test]
@@ -268,34 +312,257 @@ fn dedicated_controllers_get_their_ids_and_the_same_directory() {
 }
 
 #[test]
-fn what_a_script_fills_in_or_appends_is_named() {
-    let file = "node.id=0\nbroker.rack=__RACK__\nnum.io.threads=${THREADS:-8}\nlog.dirs=/var/lib/kafka/data/NODE_ID\n\
-                ssl.protocol=TLSv1.3\n";
-    let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "file"}, "data": {"server.properties": file}});
-    let more = json!({"more.properties": "log.retention.ms=-1\nhunter.two==\n"});
+fn what_a_script_fills_in_is_named() {
+    let file = "node.id=0\nbroker.rack=__RACK__\nnum.io.threads=${THREADS:-8}\nnum.network.threads=2\n";
+    let script = "sed s/__RACK__/a/ /in/server.properties | cat - /more/more.properties; export KAFKA_OPTS=-Da";
+    let more = json!({"more.properties": "log.retention.ms=-1\nhunter.two=${A}\n"});
     let secret = json!({"kind": "Secret", "metadata": {"name": "more"}, "stringData": more});
-    let (place, script) = with_script(
-        "sed s/__RACK__/a/ /in/server.properties | sed s/NODE_ID/1/ | cat - /more/more.properties /away/a.properties",
-    );
-    let mounts = format!(
-        "{MOUNTS}        - {{name: file, mountPath: /in}}\n        - {{name: more, mountPath: /more}}\n        \
-         - {{name: away, mountPath: /away}}\n        - {{name: stores, mountPath: /stores}}\n"
-    );
-    let volumes = format!(
-        "      volumes: [{{name: file, configMap: {{name: file}}}}, {{name: more, secret: {{secretName: more}}}}, \
-         {{name: away, secret: {{secretName: away}}}}, {{name: stores, secret: {{secretName: stores}}}}]\n{CONTAINERS}"
-    );
-    let former = changed(&[(LOG_DIRS, ""), (place, &script), (MOUNTS, &mounts), (CONTAINERS, &volumes)]);
+    let former = with_files(script, &[("server.properties", file)]);
+    let former = with_secret(&with_secret(&former, "more"), "stores");
 
-    let converted = convert(&format!("{former}---\n{config_map}\n---\n{secret}\n"), &[]);
+    let converted = convert(&format!("{former}---\n{secret}\n"), &[]);
 
-    assert_eq!(converted.settings()["properties"], json!({"all": {"ssl.protocol": "TLSv1.3"}}));
-    converted.assert_notes(&[
-        "template: broker.rack, log.retention.ms, num.io.threads, num.partitions;",
-        "its former log directory is not carried over",
-        "Secret away is not in the file",
-    ]);
+    assert_eq!(converted.settings()["properties"], json!({"all": {"num.network.threads": "2"}}));
+    let copy = converted.object("Secret", "orders-kraftlet-properties");
+    assert_eq!(copy["stringData"], json!({"all.properties": "log.retention.ms=-1\n"}));
+    converted.assert_notes(&["template: KAFKA_OPTS, broker.rack, num.io.threads;", "start script is not carried over"]);
     assert!(!converted.notes.contains("hunter") && !converted.notes.contains("Secret stores"), "{}", converted.notes);
+}
+
+#[test]
+fn literal_properties_of_scripts_arrive() {
+    let check = |script: &str, files: &[(&str, &str)]| {
+        let converted = convert(&with_files(script, files), &[]);
+        assert_eq!(converted.settings()["properties"]["all"]["log.retention.hours"], "-1", "{script}");
+        assert!(!converted.kafka().to_string().contains("RETENTION"), "{script}");
+    };
+    for script in [
+        "kafka-server-start.sh f --override log.retention.hours=-1 --override node.id=${HOSTNAME##*-}",
+        "cd / && kafka-server-start.sh f \\\n --override=\"log.retention.hours=-1\"",
+        "cat >> f <<END\nnum.partitions=3\n# log.retention.hours=1\nlog.retention.hours = -1\nEND",
+        "echo \"node.id=$ID\nlog.retention.hours=-1\" > f; grep log.retention.hours f",
+        "printf 'node.id=%s\\nlog.retention.hours=-1\\n' $ID > f",
+        "HOURS=-1\n{ echo log.retention.hours=$HOURS; } > f",
+        "export KAFKA_LOG_RETENTION_HOURS=-1",
+        "KAFKA_LOG_RETENTION_HOURS=-1 exec /etc/kafka/docker/run",
+        "sed -i 's|^log.retention.hours=.*|log.retention.hours=-1|' /opt/kafka/config/server.properties",
+        "if a; then echo log.retention.hours=-1 > f; else echo log.retention.hours=-1 > g; fi",
+    ] {
+        check(script, &[]);
+    }
+
+    let template = ("node.tmpl", "node.id=@ID@\nlog.retention.hours=-1\n");
+    check("bash /in/boot.sh", &[("boot.sh", "sed s/@ID@/$ID/ /in/node.tmpl > f"), template]);
+    let unused = ("other.properties", "node.id=0\nlog.retention.hours=1\n");
+    check("envsubst < /in/node.tmpl > f", &[template, unused]);
+    let file = ("server.properties", "log.retention.hours=1\n");
+    check("cp /in/server.properties f; echo log.retention.hours=-1 >> f", &[file]);
+    check("kafka-server-start.sh /in/server.properties --override log.retention.hours=-1", &[file]);
+}
+
+#[test]
+fn variables_have_their_place_in_the_order_of_precedence() {
+    let former = |script: &str| with_variable(&with_files(script, &[]), "KAFKA_LOG_RETENTION_HOURS", "24");
+    let check = |script: &str, is_variable: bool| {
+        let converted = convert(&former(script), &[]);
+        let want = if is_variable { Value::Null } else { json!("-1") };
+        assert_eq!(converted.settings()["properties"]["all"]["log.retention.hours"], want, "{script}");
+        assert_eq!(converted.kafka().to_string().contains("RETENTION"), is_variable, "{script}");
+    };
+    check("kafka-server-start.sh f --override log.retention.hours=-1", false);
+    check("KAFKA_LOG_RETENTION_HOURS=-1; /etc/kafka/docker/run", false);
+    check("echo log.retention.hours=-1 > f; /etc/kafka/docker/run", true);
+    check("echo log.retention.hours=${KAFKA_LOG_RETENTION_HOURS:-1} > f; kafka-server-start.sh f", true);
+
+    // Without the entry point, Kafka may never have had the variable's value.
+    let direct = former("echo log.retention.hours=-1 > f; kafka-server-start.sh f");
+    assert_refused(&direct, &["log.retention.hours has another value in a script or file"]);
+    convert(&replaced(&direct, "'24'", "'-1'"), &[]);
+}
+
+#[test]
+fn critical_key_that_is_unknown_needs_a_variable() {
+    let check = |script: &str, files: &[(&str, &str)], key: &str, value: &str| {
+        let former = with_files(script, files).replace(LOG_DIRS, "");
+        let variable = format!("KAFKA_{}", key.to_uppercase().replace('.', "_"));
+        assert_refused(&former, &[&format!("StatefulSet orders: {key} is set in a way"), &variable]);
+        convert(&with_variable(&former, &variable, value), &[]).assert_notes(&[&format!("also sets {key}")]);
+    };
+    for script in [
+        "kafka-server-start.sh f --override log.retention.ms=$((DAYS * 86400000))",
+        "echo log.retention.ms=${MS:-1000} >> f",
+        "[ $ID = 0 ] && echo log.retention.ms=1000 >> f",
+        "if a; then MS=1; else MS=2; fi; echo log.retention.ms=$MS >> f",
+        "echo log.retention.ms=1 >> f; echo log.retention.ms=2 >> g",
+        "set_property log.retention.ms -1",
+        "printf '%s=%s\\n' log.retention.ms -1 >> f",
+        "sed -i 's/^log.retention.ms=.*/log.retention.ms=1000/' f",
+        "sed -i '/log\\.retention\\.ms/d' f",
+    ] {
+        check(script, &[], "log.retention.ms", "-1");
+    }
+    check("echo log.dirs=/var/lib/kafka/data/$ID > f", &[], "log.dirs", "/var/lib/kafka/data/log");
+    check("export KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=`cat /n`", &[], "log.flush.interval.messages", "1");
+    check("render /in/node.tmpl", &[("node.tmpl", "min.insync.replicas=@ISR@\n")], "min.insync.replicas", "2");
+    let of_pods = [
+        ("0.properties", "node.id=0\nlog.cleanup.policy=compact"),
+        ("1.properties", "node.id=1\nlog.cleanup.policy=delete"),
+    ];
+    check("cp /in/$ID.properties f", &of_pods, "log.cleanup.policy", "compact");
+
+    let own_image = changed(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")]);
+    let former = with_variable(&own_image, "DEFAULT_REPLICATION_FACTOR", "2");
+    assert_refused(&former, &["KAFKA_CFG_DEFAULT_REPLICATION_FACTOR"]);
+}
+
+#[test]
+fn malformed_or_missing_file_is_refused() {
+    let malformed = with_files("true", &[("server.properties", "log.retention.ms=-1\na.b=C:\\users\n")]);
+    assert_refused(&malformed, &["/in/server.properties: line 2:"]);
+    convert(&replaced(&malformed, "users", "data"), &[]);
+
+    for script in ["kafka-server-start.sh /in/node.properties", "bash /in/start.sh", "envsubst < /in/node.tmpl > f"] {
+        let whole = with_files(script, &[]);
+        assert_refused(whole.rsplit_once("---\n").unwrap().0, &["ConfigMap in may have", "add it"]);
+        convert(&whole, &[]);
+    }
+    assert_refused(&with_secret(&with_files("cat /away/a.properties", &[]), "away"), &["Secret away may have"]);
+}
+
+#[test]
+fn command_of_an_unknown_image_finds_kafka() {
+    let former = changed(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")]);
+    let converted = convert(&former, &[]);
+    converted.assert_notes(&["is unknown", "kafka-server-start"]);
+
+    let home = tempfile::tempdir().unwrap();
+    let script = home.path().join("bin/kafka-server-start.sh");
+    fs::create_dir(home.path().join("bin")).unwrap();
+    fs::write(&script, "echo started with $1\n").unwrap();
+    let command: Vec<String> = serde_json::from_value(converted.kafka()["command"].take()).unwrap();
+    let start = || {
+        // The machine of this test may have a Kafka of its own.
+        let arguments = command[1..].iter().map(|one| one.replace(" /", " /absent/"));
+        let arguments = arguments.map(|one| one.replace("/absent/run/", "/run/"));
+        Command::new(&command[0])
+            .args(arguments)
+            .env("PATH", "/absent")
+            .env("KAFKA_HOME", home.path())
+            .output()
+            .unwrap()
+    };
+    assert_exit(&start(), 2, &["the image has no kafka-server-start.sh"]);
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    assert_eq!(text(&start().stdout), "started with /run/kraftlet/server.properties\n");
+
+    let native = changed(&[(IMAGE, "apache/kafka-native:3.9.1")]);
+    assert_exit(&run(&native, &["--image-profile", "apache"]), 64, &["want apache/kafka"]);
+}
+
+#[test]
+fn domain_stays_and_former_tls_properties_go() {
+    let file = "controller.quorum.voters=0@orders-0.orders-pods.shop.svc.corp.example:9093\nauthorizer.class.name=\n\
+                ssl.cipher.suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384\n";
+    let former = with_files("true", &[("server.properties", file)]);
+
+    let converted = convert(&with_variable(&former, "KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM", ""), &[]);
+
+    assert_eq!(converted.settings()["clusterDomain"], "corp.example");
+    assert_eq!(converted.settings()["properties"], Value::Null);
+    assert!(!converted.kafka().to_string().contains("KAFKA_SSL"));
+    converted.assert_notes(&["logins, ssl.cipher.suites, ssl.endpoint.identification.algorithm and keystores"]);
+}
+
+#[test]
+fn each_disk_stays_in_use_or_is_named() {
+    let with_second = |set: &str, variable: &str, dirs: &str| {
+        let set = replaced(set, MOUNTS, &format!("{MOUNTS}        - {{name: second, mountPath: /second}}\n"));
+        let set = with_variable(&set.replace(LOG_DIRS, ""), "KAFKA_LOG_DIRS", "/var/lib/kafka/data");
+        let set = replaced(
+            &set,
+            "        ports: [",
+            &format!("        - {{name: {variable}, value: '{dirs}'}}\n        ports: ["),
+        );
+        set + "  - metadata: {name: second}\n"
+    };
+    let controllers = FORMER.rsplit_once("---\n").unwrap().1.replace("orders", "meta").replace(",broker", "");
+    let brokers = changed(&[("controller,broker", "broker")]);
+    let both = "/var/lib/kafka/data,/second";
+
+    for (variable, dirs) in [("KAFKA_METADATA_LOG_DIR", "/second"), ("KAFKA_LOG_DIRS", both)] {
+        let converted = convert(&format!("{brokers}---\n{}", with_second(&controllers, variable, dirs)), &[]);
+        converted.assert_notes(&["warning: StatefulSet meta: its disk second at /second stays unused"]);
+    }
+
+    let converted = convert(&format!("{}---\n{controllers}", with_second(&brokers, "KAFKA_LOG_DIRS", both)), &[]);
+    assert_eq!(converted.settings()["storage"]["logDirs"], json!(["/var/lib/kafka/data/log", "/second/log"]));
+    let mounts = &converted.object("StatefulSet", "meta")["spec"]["template"]["spec"]["containers"][1]["volumeMounts"];
+    assert_eq!(mounts[1], json!({"name": "data", "mountPath": "/second", "subPath": "kraftlet-0"}));
+}
+
+#[test]
+fn users_of_former_listeners_are_named() {
+    let of_pod = |pod: &str| {
+        let spec = json!({"selector": {"statefulset.kubernetes.io/pod-name": pod}, "ports": [{"port": 9094}]});
+        json!({"kind": "Service", "metadata": {"name": pod}, "spec": spec})
+    };
+    let job = |name: &str, server: &str| {
+        let pod = json!({"spec": {"containers": [{"name": "a", "image": "a", "args": ["create", server]}]}});
+        json!({"kind": "Job", "metadata": {"name": name}, "spec": {"template": pod}})
+    };
+    let others = [of_pod("orders-0"), of_pod("other-0"), job("topics", "orders:9092"), job("tables", "db:5432")];
+
+    let converted = convert(&format!("{FORMER}{}", yaml::render_documents(&others)), &[]);
+
+    converted.assert_notes(&[
+        "Service orders, orders-0: its port 9094",
+        "Job topics: it uses a former listener; its pods need the annotation kraftlet.dev/client: orders-kraftlet",
+    ]);
+}
+
+#[test]
+fn policy_is_added_only_for_ports_that_would_be_closed() {
+    let added = |spec: Value| {
+        let policy = json!({"kind": "NetworkPolicy", "metadata": {"name": "own"}, "spec": spec});
+        let converted = convert(&format!("{FORMER}---\n{policy}\n"), &[]);
+        assert_eq!(converted.object("NetworkPolicy", "own"), policy);
+        let is_added = converted.text.matches("NetworkPolicy").count() > 1;
+        is_added.then(|| converted.object("NetworkPolicy", "orders-kraftlet")["spec"].take())
+    };
+    let pods = json!({"matchLabels": {"app": "orders"}});
+    let system = json!([{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kraftlet-system"}}}]);
+    let (nodes, node_ports) = (json!([{"podSelector": pods}]), json!([{"port": 9091}, {"port": 9093}, {"port": 9640}]));
+    let webhook = json!({"from": system, "ports": [{"port": 9640}]});
+
+    assert_eq!(added(json!({"podSelector": {"matchLabels": {"app": "other"}}})), None);
+    assert_eq!(added(json!({"podSelector": {}, "ingress": [{}]})), None);
+    assert_eq!(added(json!({"podSelector": pods, "ingress": [{"ports": [{"port": 9000, "endPort": 9999}]}]})), None);
+
+    let same_namespace = json!({"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]});
+    assert_eq!(
+        added(same_namespace),
+        Some(json!({"podSelector": pods, "policyTypes": ["Ingress"], "ingress": [webhook]}))
+    );
+
+    let shop = json!([{"podSelector": {"matchLabels": {"app": "shop"}}}]);
+    let former_port = json!({"podSelector": pods, "ingress": [{"from": shop, "ports": [{"port": "outside"}]}]});
+    let want = json!([webhook, {"from": nodes, "ports": node_ports}, {"from": shop, "ports": [{"port": 9092}]}]);
+    assert_eq!(added(former_port).unwrap()["ingress"], want);
+
+    let egress = json!([{"to": system, "ports": [{"port": 9643}]}, {"to": nodes, "ports": node_ports}]);
+    let want = json!({"podSelector": pods, "policyTypes": ["Egress"], "egress": egress});
+    assert_eq!(added(json!({"podSelector": {}, "policyTypes": ["Egress"]})), Some(want));
+}
+
+#[test]
+fn repeated_key_has_its_line_in_the_input() {
+    let former = changed(&[("  replicas: 3\n", "  replicas: 3\n  replicas: 3\n")]);
+    let line = former.lines().position(|line| line == "  replicas: 3").unwrap() + 2;
+
+    let converted = convert(&former, &[]);
+
+    let about_key = Vec::from_iter(converted.notes.lines().filter(|line| line.contains("replicas")));
+    assert!(matches!(about_key[..], [one] if one.contains(&format!("line {line}"))), "{}", converted.notes);
 }
 
 #[test]

@@ -4,47 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zeroize::Zeroizing;
 
-use crate::cluster::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
+use crate::cluster::{AUTHORIZER_KEY, PropertyGroups, STANDARD_AUTHORIZER};
 use crate::kafka::{ConfigLineEffect, KafkaVersion};
 use crate::operations::adoption::draft::AdoptionDraft;
 use crate::operations::adoption::running::RunningNode;
 use crate::{cluster, kafka};
 
-/// Keys and values by the name of their group: `all`, or a role.
-pub(crate) type GroupedProperties<'a> = BTreeMap<&'static str, BTreeMap<&'a str, &'a str>>;
-
 #[derive(Default)]
 pub(crate) struct AdoptedProperties<'a> {
-    pub public: GroupedProperties<'a>,
-    pub secret: GroupedProperties<'a>,
+    pub public: PropertyGroups<'a>,
+    pub secret: PropertyGroups<'a>,
 }
 
 /// The folder in the new Secret with the files of `propertiesFolder`.
 pub(crate) const PROPERTIES_FOLDER: &str = "properties";
-
-/// The keys whose values are in other settings.
-const REPLACED_KEYS: [&str; 20] = [
-    "advertised.listeners",
-    "authorizer.class.name",
-    "broker.id",
-    "broker.rack",
-    "cluster.id",
-    "controller.listener.names",
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-    "inter.broker.listener.name",
-    "listener.security.protocol.map",
-    "listeners",
-    "log.dir",
-    "log.dirs",
-    "metadata.log.dir",
-    "node.id",
-    "process.roles",
-    "sasl.mechanism.controller.protocol",
-    "sasl.mechanism.inter.broker.protocol",
-    "security.inter.broker.protocol",
-    "super.users",
-];
 
 /// Kafka's authorizer reads these, and its definitions lack them.
 const AUTHORIZER_KEYS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];
@@ -114,9 +87,10 @@ pub(crate) fn without_listener(key: &str) -> &str {
 
 /// Whether another setting has the value of a key.
 pub(crate) fn is_replaced(key: &str) -> bool {
-    REPLACED_KEYS.contains(&key)
-        || is_store_key(key)
-        || matches!(without_listener(key), "ssl.client.auth" | "sasl.enabled.mechanisms")
+    // No setting names another engine, so the settings must refuse it.
+    let own_key = without_listener(key);
+    let is_of_engine = own_key == "ssl.engine.factory.class" || own_key.starts_with("kraftlet.");
+    (cluster::origin_of_value(key).is_some() && !is_of_engine) || [AUTHORIZER_KEY, "broker.rack"].contains(&key)
 }
 
 fn own_properties(node: &RunningNode) -> BTreeMap<&str, &str> {

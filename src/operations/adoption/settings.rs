@@ -6,10 +6,11 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 
 use crate::base::error_chain;
-use crate::cluster::default_cluster_domain;
+use crate::cluster;
+use crate::cluster::{DEFAULT_NODE_ID_COUNT, PoolEntry, default_cluster_domain};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::object_name;
-use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, inline, mapping};
+use crate::operations::adoption::draft::{AdoptionDraft, SECRET_FOLDER, inline};
 use crate::operations::adoption::properties::{AdoptedProperties, PROPERTIES_FOLDER};
 use crate::operations::adoption::running::{RunningNode, RunningStatefulSet, log_dirs};
 use crate::operations::adoption::templates::nearest_template;
@@ -21,9 +22,6 @@ pub(crate) struct AdoptedSettings<'a> {
     /// The existing Secrets from which the settings take certificates.
     pub certificate_secrets: BTreeSet<String>,
 }
-
-/// The number of node ids that a pool has unless `nodeIds.last` is set.
-const POOL_NODE_IDS: i64 = 1000;
 
 pub(crate) fn derive<'a>(draft: &mut AdoptionDraft<'a>, version: KafkaVersion, now: SystemTime) -> AdoptedSettings<'a> {
     let all_listeners = listeners::all_listeners(draft);
@@ -59,15 +57,8 @@ pub(crate) fn derive<'a>(draft: &mut AdoptionDraft<'a>, version: KafkaVersion, n
     lines.extend(set.map(|(key, value)| format!("{key}: {}", inline(value))));
     let login = login::derive(draft, &all_listeners, super_users.as_deref());
     lines.extend(login.map(|login| format!("agent:\n  sasl: {login}")));
-    lines.push("pools:".to_owned());
-    lines.extend(draft.running.stateful_sets.iter().filter_map(|set| Some(format!("- {}", pool(draft, set)?))));
-    lines.push("properties:".to_owned());
-    for (group, pairs) in &properties.public {
-        lines.push(format!("  {group}:"));
-        lines
-            .extend(pairs.iter().map(|(key, value)| format!("    {}: {}", inline(&json!(key)), inline(&json!(value)))));
-    }
-    lines.push("certificates:".to_owned());
+    let pools = cluster::render_pools(draft.running.stateful_sets.iter().filter_map(|set| pool(draft, set)));
+    lines.push(pools + &cluster::render_property_groups(&properties.public) + "certificates:");
     lines.extend(certificates.lines.iter().map(|line| format!("  {line}")));
     lines.push("listeners:".to_owned());
     lines.extend(all_listeners.iter().map(|one| format!("- {}", one.line(draft, &domain, &certificates))));
@@ -109,23 +100,20 @@ fn storage(draft: &AdoptionDraft<'_>) -> Value {
 }
 
 /// The entry of `pools`; `None` for a StatefulSet without pods.
-fn pool(draft: &AdoptionDraft<'_>, set: &RunningStatefulSet) -> Option<String> {
+fn pool(draft: &AdoptionDraft<'_>, set: &RunningStatefulSet) -> Option<PoolEntry> {
     let first_id_of = |node: &RunningNode| (node.node_id() - i64::from(node.facts.name.ordinal())).max(0);
     let node = set.nodes.first()?;
     let first = first_id_of(node);
     let of_pools = draft.running.stateful_sets.iter().filter_map(|other| other.nodes.first()).map(first_id_of);
-    let next = of_pools.filter(|other| *other > first && *other < first + POOL_NODE_IDS).min();
-    let roles = node.files.node.roles.to_string();
-    let ordinals_start = node.facts.name.ordinal();
-    Some(mapping(&[
-        ("statefulSet", json!(object_name(&set.object))),
-        ("service", json!(node.service)),
-        ("roles", json!(roles.split(',').collect::<Vec<_>>())),
-        ("replicas", json!(set.nodes.len())),
-        ("ordinalsStart", json!((ordinals_start > 0).then_some(ordinals_start))),
-        ("nodeIds", json!({"first": first, "last": next.map(|next| next - 1)})),
-        ("rack", json!(rack(set))),
-    ]))
+    let next = of_pools.filter(|other| *other > first && *other < first + i64::from(DEFAULT_NODE_ID_COUNT)).min();
+    Some(PoolEntry {
+        service: Some(node.service.clone()),
+        ordinals_start: node.facts.name.ordinal(),
+        first_node_id: first,
+        last_node_id: next.map(|next| next - 1),
+        rack: rack(set),
+        ..PoolEntry::new(object_name(&set.object), node.files.node.roles, set.nodes.len().try_into().ok()?)
+    })
 }
 
 /// `None` if the brokers have no racks, or if each has the zone of its pod, which is the default.

@@ -1,36 +1,60 @@
 //! The changed and the added objects of a conversion, and the lines that describe them.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ptr;
+
 use serde_json::{Map, Value, json};
 
 use crate::base::Severity;
 use crate::kubernetes::{object_name, text};
 
 #[derive(Default)]
-pub(super) struct ManifestChanges<'a> {
-    /// Each object of the file that changes, with its new value.
-    pub changed: Vec<(&'a Value, Value)>,
+pub(super) struct ManifestChanges {
+    /// The new value of each object of the file that changes, by the address of the former one.
+    changed: BTreeMap<usize, Value>,
     pub added: Vec<Value>,
-    /// For standard error. They have names, and no values.
-    pub notes: Vec<String>,
+    pub report: ConversionReport,
 }
 
-impl<'a> ManifestChanges<'a> {
-    pub(super) fn note(&mut self, object: &Value, change: impl AsRef<str>) {
-        self.report(Severity::Note, object, change.as_ref());
+/// The lines for standard error. They have names, and no values.
+#[derive(Default)]
+pub(super) struct ConversionReport {
+    /// The names of the objects of one kind that share a message.
+    names: BTreeMap<(Concern, String, String), BTreeSet<String>>,
+}
+
+/// What a line is about, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Concern {
+    Records,
+    Start,
+    Clients,
+    Other,
+    /// This and the following ones are notes.
+    Summary,
+    Change,
+}
+
+/// More names make a line hard to read.
+const MAX_NAMES: usize = 20;
+
+impl ManifestChanges {
+    pub(super) fn note(&mut self, object: &Value, change: impl Into<String>) {
+        self.warn(Concern::Change, object, change);
     }
 
-    pub(super) fn warn(&mut self, object: &Value, loss: impl AsRef<str>) {
-        self.report(Severity::Warning, object, loss.as_ref());
+    pub(super) fn warn(&mut self, concern: Concern, object: &Value, message: impl Into<String>) {
+        let kind = text(object, "kind").unwrap_or_default().to_owned();
+        self.report.names.entry((concern, kind, message.into())).or_default().insert(object_name(object).to_owned());
     }
 
     /// Sets a field of an object of the file.
-    pub(super) fn set(&mut self, object: &'a Value, path: &[&str], value: Value) {
-        if self.changed.iter().all(|(former, _)| *former != object) {
-            self.changed.push((object, object.clone()));
-        }
-        for (_, new) in self.changed.iter_mut().filter(|(former, _)| *former == object) {
-            set_field(new, path, value.clone());
-        }
+    pub(super) fn set(&mut self, object: &Value, path: &[&str], value: Value) {
+        set_field(self.changed.entry(ptr::from_ref(object).addr()).or_insert_with(|| object.clone()), path, value);
+    }
+
+    pub(super) fn new_value(&self, object: &Value) -> Option<&Value> {
+        self.changed.get(&ptr::from_ref(object).addr())
     }
 
     /// Several pools may add the same object.
@@ -39,13 +63,25 @@ impl<'a> ManifestChanges<'a> {
             self.added.push(object);
         }
     }
+}
 
-    fn report(&mut self, severity: Severity, object: &Value, message: &str) {
-        let kind = text(object, "kind").unwrap_or_default();
-        let line = severity.label(format_args!("{kind} {}: {message}", object_name(object)));
-        if !self.notes.contains(&line) {
-            self.notes.push(line);
-        }
+impl ConversionReport {
+    /// Adds a line that is about no single object, or that names its object.
+    pub(super) fn add(&mut self, concern: Concern, message: String) {
+        self.names.entry((concern, String::new(), message)).or_default();
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let line = |((concern, kind, message), names): (&(Concern, String, String), &BTreeSet<String>)| {
+            let severity = if *concern < Concern::Summary { Severity::Warning } else { Severity::Note };
+            let shown = Vec::from_iter(names.iter().take(MAX_NAMES).map(String::as_str)).join(", ");
+            match names.len() {
+                0 => severity.label(message),
+                1..=MAX_NAMES => severity.label(format_args!("{kind} {shown}: {message}")),
+                all => severity.label(format_args!("{kind} {shown} and {} more: {message}", all - MAX_NAMES)),
+            }
+        };
+        self.names.iter().map(line).collect()
     }
 }
 

@@ -7,15 +7,11 @@ use serde_json::Value;
 use crate::cluster::ImageProfile;
 use crate::kubernetes::{list, object_name, text};
 use crate::operations::conversion::file_objects::volume_of;
-use crate::operations::conversion::former_config::FormerConfig;
+use crate::operations::conversion::properties::FormerProperties;
 
 pub(super) struct PodDisks<'a> {
-    /// The mount of the first log directory.
-    pub mount: &'a Value,
     pub log_dirs: Vec<PathBuf>,
     pub metadata_log_dir: Option<PathBuf>,
-    /// Whether the pod sets its log directory in a way that cannot be read.
-    pub is_former_dir_unknown: bool,
     /// The persistent mounts, the most likely one for records first.
     persistent: Vec<&'a Value>,
     /// The paths of all mounts and of the image's volumes.
@@ -30,7 +26,7 @@ impl<'a> PodDisks<'a> {
     pub(super) fn find(
         set: &Value,
         container: &'a Value,
-        config: &FormerConfig,
+        properties: &FormerProperties,
         profile: ImageProfile,
     ) -> Option<Self> {
         let mounts = list(Some(container), "volumeMounts");
@@ -38,26 +34,20 @@ impl<'a> PodDisks<'a> {
         persistent.sort_by_key(|mount| (persistence(set, mount), path_of(mount) == Path::new(profile.log_folder())));
         let mount_paths = mounts.iter().map(path_of).chain(profile.declared_volumes().iter().map(Path::new)).collect();
 
-        let key = if config.has("log.dirs") { "log.dirs" } else { "log.dir" };
-        let former = config.literal(key).filter(|list| is_list_of_paths(list));
-        let mut disks = Self {
-            mount: persistent.first()?,
-            log_dirs: Vec::new(),
-            metadata_log_dir: None,
-            is_former_dir_unknown: config.has(key) && former.is_none(),
-            persistent,
-            mount_paths,
-        };
+        let mut disks = Self { log_dirs: Vec::new(), metadata_log_dir: None, persistent, mount_paths };
 
-        let former = former.unwrap_or(profile.default_log_dir());
+        let former = properties.log_dirs.as_deref().unwrap_or(profile.default_log_dir());
         disks.log_dirs = former.split(',').filter_map(|dir| disks.new_dir(dir)).collect();
-        match disks.log_dirs.first() {
-            Some(first) => disks.mount = disks.disk_of(first)?,
-            None => disks.log_dirs.push(path_of(disks.mount).join(LOG_FOLDER)),
+        if disks.log_dirs.is_empty() {
+            disks.log_dirs.push(path_of(disks.persistent.first()?).join(LOG_FOLDER));
         }
-        let metadata_log_dir = config.literal("metadata.log.dir").filter(|dir| is_list_of_paths(dir));
-        disks.metadata_log_dir = metadata_log_dir.and_then(|dir| disks.new_dir(dir));
+        disks.metadata_log_dir = properties.metadata_log_dir.as_ref().and_then(|dir| disks.new_dir(dir));
         Some(disks)
+    }
+
+    /// The log directories, and then the directory of the metadata log.
+    pub(super) fn dirs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.log_dirs.iter().chain(&self.metadata_log_dir)
     }
 
     /// The persistent mount that has this directory.
@@ -95,9 +85,4 @@ fn persistence(set: &Value, mount: &Value) -> Option<u8> {
     let is_of_system =
         ["/etc", "/usr", "/proc", "/sys", "/dev", "/run"].iter().any(|top| path_of(mount).starts_with(top));
     (!is_of_system && volume.get("hostPath").or(volume.get("nfs")).is_some()).then_some(2)
-}
-
-fn is_list_of_paths(list: &str) -> bool {
-    let is_plain = list.chars().all(|char| char.is_ascii_alphanumeric() || "/._-, ".contains(char));
-    is_plain && !list.contains("..") && list.split(',').all(|path| path.trim().starts_with('/'))
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
@@ -11,7 +12,17 @@ use crate::kubernetes::{list, object_name, text};
 
 /// The objects that a pod can refer to. One without a namespace is in every namespace.
 pub(super) struct FileObjects<'a> {
-    objects: Vec<&'a Value>,
+    /// All objects of the file, by kind and name.
+    index: Rc<BTreeMap<&'a str, BTreeMap<&'a str, Vec<&'a Value>>>>,
+    namespace: Option<&'a str>,
+}
+
+/// A ConfigMap or Secret that a container reads, and that is not in the manifests.
+pub(super) struct MissingSource {
+    pub kind: &'static str,
+    pub name: String,
+    /// The path of its mount, and those of the files that its volume lists. Empty if it has variables.
+    pub paths: Vec<PathBuf>,
 }
 
 /// A variable or a property. It has no `Debug`, because its value may be a password.
@@ -33,17 +44,26 @@ pub(super) const CONFIG_MAP: &str = "ConfigMap";
 pub(super) const SECRET: &str = "Secret";
 
 impl<'a> FileObjects<'a> {
-    pub(super) fn beside(workload: &Value, all: &[&'a Value]) -> Self {
-        let is_visible = |object: &&Value| namespace(object).zip(namespace(workload)).is_none_or(|(a, b)| a == b);
-        Self { objects: all.iter().copied().filter(is_visible).collect() }
+    pub(super) fn new(all: &[&'a Value]) -> Self {
+        let mut index: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
+        for &object in all {
+            let of_kind = index.entry(text(object, "kind").unwrap_or_default()).or_default();
+            of_kind.entry(object_name(object)).or_default().push(object);
+        }
+        Self { index: Rc::new(index), namespace: None }
+    }
+
+    pub(super) fn beside(&self, workload: &'a Value) -> Self {
+        Self { index: Rc::clone(&self.index), namespace: namespace(workload) }
     }
 
     pub(super) fn of_kind(&self, kind: &str) -> impl Iterator<Item = &'a Value> {
-        self.objects.iter().copied().filter(move |object| text(object, "kind") == Some(kind))
+        let all = self.index.get(kind).into_iter().flat_map(BTreeMap::values).flatten();
+        all.copied().filter(|object| self.is_visible(object))
     }
 
     pub(super) fn find(&self, kind: &str, name: &str) -> Option<&'a Value> {
-        self.of_kind(kind).filter(|object| object_name(object) == name).last()
+        self.index.get(kind)?.get(name)?.iter().copied().rfind(|object| self.is_visible(object))
     }
 
     /// In the kubelet's order, so a later variable replaces an earlier one of its name.
@@ -89,23 +109,26 @@ impl<'a> FileObjects<'a> {
         files
     }
 
-    /// The objects with variables or files that are not in the manifests. Most Secrets have only keystores, so a mounted
-    /// one counts only if `has_config` accepts the path of its mount.
-    pub(super) fn missing_sources(
-        &self,
-        pod: &Value,
-        container: &Value,
-        has_config: impl Fn(&str) -> bool,
-    ) -> Vec<String> {
-        let mut sources = Vec::from_iter(list(Some(container), "envFrom").iter().filter_map(variable_source));
+    /// Those of Kafka's container, and the files of the init containers.
+    pub(super) fn missing_sources(&self, pod: &Value, container: &Value) -> Vec<MissingSource> {
+        let of_variables = list(Some(container), "envFrom").iter().filter_map(variable_source);
+        let mut sources = Vec::from_iter(of_variables.map(|(kind, name)| (kind, name, Vec::new())));
         let containers = list(pod.get("spec"), "initContainers").iter().chain([container]);
         for mount in containers.flat_map(|one| list(Some(one), "volumeMounts")) {
-            let has_config = has_config(text(mount, "mountPath").unwrap_or_default());
-            let mounted = file_sources(pod, mount).into_iter().map(|(kind, name, _)| (kind, name));
-            sources.extend(mounted.filter(|(kind, _)| *kind == CONFIG_MAP || has_config));
+            let folder = Path::new(text(mount, "mountPath").unwrap_or_default());
+            for (kind, name, source) in file_sources(pod, mount) {
+                let items = list(Some(source), "items").iter().filter_map(|item| text(item, "path"));
+                let files = text(mount, "subPath").map_or_else(|| items.collect(), |file| vec![file]);
+                let paths = files.iter().map(|file| folder.join(file)).chain([folder.to_owned()]);
+                sources.push((kind, name, paths.collect()));
+            }
         }
-        sources.retain(|(kind, name)| self.find(kind, name).is_none());
-        sources.iter().map(|(kind, name)| format!("{kind} {name}")).collect()
+        sources.retain(|(kind, name, _)| self.find(kind, name).is_none());
+        sources.into_iter().map(|(kind, name, paths)| MissingSource { kind, name: name.to_owned(), paths }).collect()
+    }
+
+    fn is_visible(&self, object: &Value) -> bool {
+        namespace(object).zip(self.namespace).is_none_or(|(one, other)| one == other)
     }
 
     fn entry(&self, kind: &str, reference: Option<&Value>) -> Option<String> {
@@ -116,10 +139,10 @@ impl<'a> FileObjects<'a> {
     fn entries(&self, kind: &str, name: &str) -> BTreeMap<String, String> {
         let mut entries = BTreeMap::new();
         let Some(object) = self.find(kind, name) else { return entries };
-        for field in ["data", "stringData"] {
+        for field in ["binaryData", "data", "stringData"] {
             for (key, value) in object.get(field).and_then(Value::as_object).into_iter().flatten() {
                 let Some(value) = value.as_str() else { continue };
-                let is_encoded = kind == SECRET && field == "data";
+                let is_encoded = field == "binaryData" || (kind == SECRET && field == "data");
                 let value = if is_encoded { decoded(value) } else { Some(value.to_owned()) };
                 entries.extend(value.map(|value| (key.clone(), value)));
             }
@@ -183,7 +206,8 @@ fn path_in_volume<'v>(source: &'v Value, key: &'v str) -> Option<&'v str> {
     text(items.iter().find(|item| text(item, "key") == Some(key))?, "path")
 }
 
-/// Go's decoder skips line breaks.
+/// Go's decoder skips line breaks. A file with properties may have comments in ISO-8859-1.
 fn decoded(base64: &str) -> Option<String> {
-    String::from_utf8(BASE64_STANDARD.decode(base64.replace(['\r', '\n'], "")).ok()?).ok()
+    let bytes = BASE64_STANDARD.decode(base64.replace(['\r', '\n'], "")).ok().filter(|bytes| !bytes.contains(&0))?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -1,4 +1,4 @@
-//! The properties that a pod gave its Kafka: in a mounted file, in variables, and in scripts.
+//! All that a pod states about the properties of its Kafka: in mounted files, in variables, and in scripts.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,65 +6,73 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::cluster::ImageProfile;
-use crate::kubernetes::list;
+use crate::kafka;
+use crate::kubernetes::{list, text};
 use crate::operations::conversion::file_objects::{FileObjects, MountedFile, NamedValue};
-use crate::operations::conversion::scripts::PodScripts;
-use crate::{cluster, kafka};
+use crate::operations::conversion::scripts::{ContainerScripts, FileUse, is_literal};
+use crate::operations::conversion::statements;
+use crate::operations::conversion::statements::{PropertyStatement, StatementSource};
 
 pub(super) struct FormerConfig {
-    /// All variables of the container, by their names.
-    pub variables: BTreeMap<String, NamedValue>,
-    /// The path of the mounted `server.properties`.
-    pub file: Option<PathBuf>,
-    pub of_file: Vec<NamedValue>,
-    of_variables: Vec<NamedValue>,
-    pub scripts: PodScripts,
-    /// Each `KEY=value` in a script, whether or not that line runs, and each line of a file that a script may fill in.
-    pub of_scripts: Vec<NamedValue>,
-    pub uses_bitnami_names: bool,
+    /// The scripts of Kafka's container.
+    pub scripts: ContainerScripts,
+    pub init_scripts: Vec<ContainerScripts>,
+    /// The paths of the mounted files that Kafka reads.
+    pub files: Vec<PathBuf>,
+    /// With increasing precedence.
+    pub statements: Vec<PropertyStatement>,
+    /// A message for each file whose properties cannot be parsed.
+    pub malformed: Vec<String>,
 }
 
 /// Only a node of Kafka has these keys, and no client or tool.
 const NODE_KEYS: [&str; 6] =
     ["process.roles", "node.id", "broker.id", "controller.quorum.voters", "advertised.listeners", "zookeeper.connect"];
 
+/// Parts of the keys for retention, cleanup, replication, flushing, the log directories and the authorizer.
+const CRITICAL_PARTS: [&str; 11] = [
+    "retention",
+    "log.clean",
+    "remote.log.storage.system",
+    "replication.factor",
+    "min.insync",
+    "min.isr",
+    "unclean.leader",
+    "log.flush",
+    "log.dir",
+    "authorizer",
+    "allow.everyone",
+];
+
 impl FormerConfig {
     pub(super) fn read(objects: &FileObjects<'_>, pod: &Value, container: &Value) -> Self {
-        let variables = objects.variables(container);
-        let mut files = Vec::new();
-        let mut scripts = PodScripts::default();
-        for one in list(pod.get("spec"), "initContainers").iter().chain([container]) {
-            let mounted = objects.mounted_files(pod, one);
-            scripts.add_container(one, &mounted);
-            files.extend(mounted.into_iter().filter(|file| file.has_extension("properties")));
-        }
-        let file = take_server_properties(files, &mut scripts);
+        let init_containers = list(pod.get("spec"), "initContainers").iter();
+        let init_scripts = Vec::from_iter(init_containers.map(|one| ContainerScripts::read(objects, pod, one, false)));
+        let scripts = ContainerScripts::read(objects, pod, container, true);
+        let all = Vec::from_iter(init_scripts.iter().chain([&scripts]));
 
-        let mut of_file = Vec::new();
-        let mut in_scripts = scripts.assignments();
-        for line in file.iter().flat_map(properties) {
-            let value = line.value.as_deref().unwrap_or_default();
-            if has_placeholder(value, line.is_secret) {
-                in_scripts.push(line);
-            } else if !line.name.contains("listener") && scripts.may_fill_in(value) {
-                in_scripts.push(NamedValue { value: None, ..line });
-            } else {
-                of_file.push(line);
-            }
+        let FileStatements { mut statements, files, malformed } = read_files(&all);
+        let file_keys = Vec::from_iter(statements.iter().map(|line| line.property.name.clone()));
+        for one in &init_scripts {
+            statements.extend(statements::of_scripts(one, &file_keys, false));
+            statements.extend(possible_variables(one, |_| false));
+        }
+        statements.extend(statements::of_scripts(&scripts, &file_keys, true));
+
+        let placeholders = Vec::from_iter(all.iter().flat_map(|one| statements::placeholders(one)));
+        for line in statements.iter_mut().filter(|one| one.source == StatementSource::Line) {
+            let value = line.property.value.as_deref().unwrap_or_default();
+            line.is_certain &= placeholders.iter().all(|placeholder| !value.contains(placeholder));
         }
 
-        let mut literals = variables.clone();
-        literals.retain(|name, _| in_scripts.iter().all(|assigned| assigned.name != *name));
-        let resolve = |found: NamedValue| with_literals(found, &literals);
-        Self {
-            uses_bitnami_names: variables.values().chain(&in_scripts).any(|one| one.name.starts_with("KAFKA_CFG_")),
-            of_file,
-            file: file.map(|file| file.path),
-            of_variables: variables.values().cloned().filter_map(as_property).map(resolve).collect(),
-            of_scripts: in_scripts.iter().cloned().filter_map(as_script_key).map(resolve).collect(),
-            variables,
-            scripts,
+        statements.extend(scripts.variables.values().filter_map(|variable| of_variable(variable, &scripts)));
+        if text(container, "image").and_then(ImageProfile::of_image).is_none() {
+            let is_known =
+                |one: &NamedValue| statements::key_of_variable(&one.name).is_some_and(|key| is_critical(&key));
+            statements.extend(possible_variables(&scripts, is_known));
         }
+        statements.sort_by_key(|one| one.source);
+        Self { scripts, init_scripts, files, statements, malformed }
     }
 
     pub(super) fn is_of_node(&self) -> bool {
@@ -75,13 +83,18 @@ impl FormerConfig {
         self.has("controller.quorum.bootstrap.servers") && !self.has("controller.quorum.voters")
     }
 
+    pub(super) fn uses_bitnami_names(&self) -> bool {
+        let mut names = self.scripts.variables.keys().map(String::as_str).chain(self.scripts.words());
+        names.any(|name| name.starts_with("KAFKA_CFG_"))
+    }
+
     pub(super) fn has(&self, key: &str) -> bool {
         self.values(key).next().is_some()
     }
 
     /// The places that give this key a value, with increasing precedence.
     pub(super) fn values(&self, key: &str) -> impl Iterator<Item = &NamedValue> {
-        let all = self.of_file.iter().chain(&self.of_variables).chain(&self.of_scripts);
+        let all = self.statements.iter().map(|statement| &statement.property);
         all.filter(move |one| one.name == key && one.value.as_deref() != Some(""))
     }
 
@@ -100,77 +113,94 @@ impl FormerConfig {
         }
         listeners
     }
-}
 
-/// The file that Kafka reads, if only one can be it. A script may choose among several, or append another one.
-fn take_server_properties(mut files: Vec<MountedFile>, scripts: &mut PodScripts) -> Option<MountedFile> {
-    files.sort_by(|one, other| one.text.cmp(&other.text));
-    files.dedup_by(|one, other| one.text == other.text);
-    let (mut candidates, mut others): (Vec<_>, Vec<_>) = files.into_iter().partition(is_node_file);
-    if candidates.iter().any(|file| scripts.names(file)) {
-        candidates.retain(|file| scripts.names(file));
+    /// The ports of the listeners that are not for the controllers; Kafka's default if none can be read.
+    pub(super) fn broker_ports(&self) -> Vec<u16> {
+        let of_controllers = self.literal("controller.listener.names").unwrap_or("CONTROLLER");
+        let mut listeners = self.listeners();
+        listeners.retain(|name, _| of_controllers.split(',').all(|other| other != *name));
+        let ports = Vec::from_iter(listeners.into_values().flatten());
+        if ports.is_empty() { vec![9092] } else { ports }
     }
-    others.retain(|file| scripts.names(file) && !file.name().contains("log4j"));
-
-    let chosen = if candidates.len() == 1 { candidates.pop() } else { None };
-    candidates.iter().chain(&others).for_each(|file| scripts.add_file(file));
-    chosen
 }
 
-/// Whether no shell, template or kubelet replaces a part of the value.
-fn is_literal(value: &str) -> bool {
-    !value.contains(['$', '`']) && !value.contains("{{")
+/// Whether the key decides the fate of records, so that a file is refused if its value is unknown.
+pub(super) fn is_critical(key: &str) -> bool {
+    CRITICAL_PARTS.iter().any(|part| key.contains(part)) && statements::is_kafka_key(key) && !key.starts_with("sasl.")
 }
 
-/// Kafka itself resolves `${provider:key}`, which `${NAME:-default}` is not. A password may have a dollar sign.
-fn has_placeholder(value: &str, is_secret: bool) -> bool {
-    let mut references = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0)).peekable();
-    if references.peek().is_none() {
-        return !is_secret && !is_literal(value) && !value.contains("RULE:");
+#[derive(Default)]
+struct FileStatements {
+    statements: Vec<PropertyStatement>,
+    files: Vec<PathBuf>,
+    malformed: Vec<String>,
+}
+
+/// If only one file has the keys of a node, Kafka reads it. A script may choose among several, or append another one.
+fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
+    let mut found = FileStatements::default();
+    let mut parsed = Vec::new();
+    for scripts in containers {
+        for (file, usage) in &scripts.property_files {
+            let pairs = kafka::parse_properties(file.text.as_bytes());
+            let keys = pairs.iter().flatten().map(|(key, _)| key.as_str());
+            let is_node = is_node_file(file, keys.clone());
+            if !is_node && statements::is_for_other_program(&file.name(), keys) {
+                continue;
+            }
+            match pairs {
+                Ok(pairs) => parsed.push((file, *usage, is_node, pairs, scripts)),
+                Err(error) => found.malformed.push(format!("{}: {error}", file.path.display())),
+            }
+        }
     }
-    references.any(|inside| inside.split_once(':').is_none_or(|(_, rest)| rest.starts_with(['-', '=', '?'])))
-}
+    // Several containers may mount one file.
+    parsed.sort_by_key(|(file, usage, ..)| (&file.text, std::cmp::Reverse(*usage)));
+    parsed.dedup_by_key(|(file, ..)| &file.text);
 
-fn is_node_file(file: &MountedFile) -> bool {
-    file.name() == "server.properties" || properties(file).iter().any(|line| NODE_KEYS.contains(&line.name.as_str()))
-}
-
-fn properties(file: &MountedFile) -> Vec<NamedValue> {
-    let pairs = kafka::parse_properties(file.text.as_bytes()).unwrap_or_default();
-    let named = |(name, value): (String, String)| NamedValue { name, value: Some(value), is_secret: file.is_secret };
-    pairs.into_iter().map(named).collect()
-}
-
-/// Bitnami's names include those of the other images, apart from `CLUSTER_ID`.
-fn as_property(variable: NamedValue) -> Option<NamedValue> {
-    let key = |profile| cluster::variable_key(&variable.name, profile);
-    let name = key(ImageProfile::Bitnami).or_else(|| key(ImageProfile::Apache))?;
-    Some(NamedValue { name, ..variable })
-}
-
-/// A property, or a variable for Kafka's JVM. `None` for the script's own variables. In a Secret, an unknown name may be
-/// a part of a password.
-fn as_script_key(assigned: NamedValue) -> Option<NamedValue> {
-    let name = &assigned.name;
-    let is_key = if assigned.is_secret {
-        cluster::key_rejection(name).is_some() || kafka::is_key_of_any_release(name)
-    } else {
-        name == "listeners" || (name.contains('.') && name.starts_with(|char: char| char.is_ascii_lowercase()))
-    };
-    let is_option = name == "JMX_PORT" || (name.starts_with("KAFKA_") && name.ends_with("_OPTS"));
-    if is_key || is_option { Some(assigned) } else { as_property(assigned) }
-}
-
-/// Replaces the references to variables that have a public, literal value.
-fn with_literals(mut found: NamedValue, variables: &BTreeMap<String, NamedValue>) -> NamedValue {
-    let Some(value) = &mut found.value else { return found };
-    for (name, variable) in variables {
-        let Some(literal) = variable.public_value().filter(|literal| is_literal(literal)) else { continue };
-        if value.strip_prefix('$') == Some(name) {
-            literal.clone_into(value);
-        } else if value.contains('$') && value.len() < kafka::MAX_PROPERTIES_BYTES / literal.len().max(1) {
-            *value = value.replace(&format!("$({name})"), literal).replace(&format!("${{{name}}}"), literal);
+    let node_uses = Vec::from_iter(parsed.iter().filter(|(_, _, is_node, ..)| *is_node).map(|(_, usage, ..)| *usage));
+    let likeliest = node_uses.iter().max().copied();
+    let is_single = node_uses.iter().filter(|usage| Some(**usage) == likeliest).count() == 1;
+    for (file, usage, is_node, pairs, scripts) in parsed {
+        let is_candidate = is_node && Some(usage) == likeliest;
+        let is_used = usage == FileUse::Certain || (is_candidate && is_single);
+        let may_be_read_in_image = !is_node && !scripts.starts_kafka();
+        if is_candidate || usage > FileUse::Unnamed || may_be_read_in_image {
+            found.statements.extend(statements::of_file(file, pairs, scripts, is_used));
+            found.files.extend(is_used.then(|| file.path.clone()));
         }
     }
     found
+}
+
+fn is_node_file<'k>(file: &MountedFile, mut keys: impl Iterator<Item = &'k str>) -> bool {
+    file.name() == "server.properties" || keys.any(|key| NODE_KEYS.contains(&key))
+}
+
+fn of_variable(variable: &NamedValue, scripts: &ContainerScripts) -> Option<PropertyStatement> {
+    let name = statements::key_of_variable(&variable.name)?;
+    let value = variable.value.as_ref().map(|value| scripts.expand(value));
+    let is_of_bitnami = variable.name.starts_with("KAFKA_CFG_");
+    Some(PropertyStatement {
+        is_certain: value.as_deref().is_some_and(is_literal),
+        property: NamedValue { name, value, is_secret: variable.is_secret },
+        source: if is_of_bitnami { StatementSource::BitnamiVariable } else { StatementSource::Variable },
+    })
+}
+
+/// The variables such as `LOG_RETENTION_HOURS`, from which a script in the image may make a critical property.
+fn possible_variables(
+    scripts: &ContainerScripts,
+    is_known: fn(&NamedValue) -> bool,
+) -> impl Iterator<Item = PropertyStatement> {
+    let unused =
+        scripts.variables.values().filter(move |one| !scripts.referenced.contains(&one.name) && !is_known(one));
+    unused.filter_map(|variable| {
+        let dotted = format!(".{}", variable.name.to_lowercase().replace('_', "."));
+        let mut endings = dotted.match_indices('.').filter_map(|(at, _)| dotted.get(at + 1..));
+        // `LOG_DIR` is the folder of Kafka's log files.
+        let name = endings.find(|key| is_critical(key) && *key != "log.dir")?.to_owned();
+        let property = NamedValue { name, ..variable.clone() };
+        Some(PropertyStatement { property, source: StatementSource::Line, is_certain: false })
+    })
 }

@@ -1,6 +1,9 @@
 //! A StatefulSet as a pool: its roles, release and disks, or why it cannot be one.
 
-use serde_json::Value;
+use std::ffi::OsStr;
+use std::path::Path;
+
+use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::base::reporting::quoted;
@@ -9,8 +12,11 @@ use crate::kafka::KafkaVersion;
 use crate::kubernetes::{IMAGE_PROFILE_ANNOTATION, annotation, list, object_name, text};
 use crate::manifest::InjectionRefusal;
 use crate::operations::conversion::disks::PodDisks;
-use crate::operations::conversion::file_objects::FileObjects;
+use crate::operations::conversion::file_objects::{CONFIG_MAP, FileObjects, MissingSource};
 use crate::operations::conversion::former_config::FormerConfig;
+use crate::operations::conversion::properties::FormerProperties;
+use crate::operations::conversion::scripts::is_in_key;
+use crate::operations::conversion::statements::is_for_other_program;
 
 /// What the flags add to the manifests.
 #[derive(Debug)]
@@ -31,7 +37,10 @@ pub(super) struct FormerPool<'a> {
     pub container_index: usize,
     pub objects: FileObjects<'a>,
     pub config: FormerConfig,
+    pub properties: FormerProperties,
     pub profile: ImageProfile,
+    /// Whether the image's name shows no profile.
+    pub is_own_image: bool,
     pub release: KafkaVersion,
     pub roles: ProcessRoles,
     pub disks: PodDisks<'a>,
@@ -61,9 +70,29 @@ impl<'a> FormerPool<'a> {
         let release =
             release(image, likely_profile, options).map_err(|cause| refusal(Reason::KafkaVersionUnknown, cause));
         let roles = roles(object_name(set), &config, options).map_err(|cause| refusal(Reason::ManifestInvalid, cause));
-        let disks = if kind == "StatefulSet" {
+        let is_own_image = ImageProfile::of_image(image).is_none();
+        let properties = FormerProperties::resolve(&config, likely_profile, is_own_image);
+
+        let mut unreadable = properties.as_ref().err().cloned().unwrap_or_default();
+        unreadable.extend(config.malformed.iter().cloned());
+        for source in
+            objects.missing_sources(pod, container).iter().filter(|one| has_config(one, &config, likely_profile))
+        {
+            let MissingSource { kind, name, .. } = source;
+            unreadable.push(format!(
+                "{kind} {name} may have Kafka's properties or start script, and is not in the file; add it, or remove its mount"
+            ));
+        }
+        let properties = properties.unwrap_or_default();
+
+        let disks = if set.pointer("/spec/replicas") == Some(&json!(0)) {
+            Err(refusal(
+                Reason::ManifestInvalid,
+                "it has 0 replicas; raise them, or leave it out of the file".to_owned(),
+            ))
+        } else if kind == "StatefulSet" {
             let cause = "Kafka has no persistent disk; add volumeClaimTemplates, and mount it in Kafka's container";
-            let disks = PodDisks::find(set, container, &config, likely_profile);
+            let disks = PodDisks::find(set, container, &properties, likely_profile);
             disks.ok_or_else(|| refusal(Reason::DiskEphemeral, cause.to_owned()))
         } else {
             let cause = format!("its pods have no ordinals; want a StatefulSet, or {NEW_MANIFESTS}; {IF_NO_NODE}");
@@ -71,7 +100,8 @@ impl<'a> FormerPool<'a> {
         };
 
         let causes = [roles.as_ref().err(), disks.as_ref().err(), profile.as_ref().err(), release.as_ref().err()];
-        InjectionRefusal::join(causes.map(Option::<&_>::cloned))?;
+        let unreadable = unreadable.into_iter().map(|cause| Some(refusal(Reason::PropertiesInvalid, cause)));
+        InjectionRefusal::join(causes.map(Option::<&_>::cloned).into_iter().chain(unreadable))?;
         Ok(Self {
             set,
             pod,
@@ -79,7 +109,9 @@ impl<'a> FormerPool<'a> {
             container_index,
             objects,
             config,
+            properties,
             profile: profile?,
+            is_own_image,
             release: release?,
             roles: roles?,
             disks: disks?,
@@ -88,6 +120,24 @@ impl<'a> FormerPool<'a> {
 
     pub(super) fn name(&self) -> &'a str {
         object_name(self.set)
+    }
+
+    pub(super) fn is(&self, object: &Value) -> bool {
+        std::ptr::eq(self.set, object)
+    }
+
+    pub(super) fn labels(&self) -> &'a Value {
+        self.pod.pointer("/metadata/labels").unwrap_or(&Value::Null)
+    }
+
+    pub(super) fn selector(&self) -> Value {
+        self.set.pointer("/spec/selector").cloned().unwrap_or_else(|| json!({"matchLabels": self.labels()}))
+    }
+
+    /// The number of a port, which may be given by its name in Kafka's container.
+    pub(super) fn port_number(&self, port: &Value) -> Option<u16> {
+        let named = list(Some(self.container), "ports").iter().find(|one| one.get("name") == Some(port));
+        named.map_or(Some(port), |one| one.get("containerPort"))?.as_u64()?.try_into().ok()
     }
 
     /// A number of the StatefulSet's `spec`.
@@ -100,17 +150,45 @@ impl<'a> FormerPool<'a> {
     }
 }
 
+/// Whether an object is mounted where Kafka, its entry point or a script finds properties or another script. Most Secrets
+/// have only keystores and passwords.
+fn has_config(source: &MissingSource, config: &FormerConfig, profile: ImageProfile) -> bool {
+    let Some(mount) = source.paths.last() else { return false };
+    let folders = [Some(profile.config_folder()), profile.mounted_config_folder()];
+    let is_config = |path: &Path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        (name.contains(".properties") || name.ends_with(".sh")) && !is_for_other_program(&name, std::iter::empty())
+    };
+    let may_be_config = |path: &Path| {
+        let is_other =
+            ["yaml", "yml", "xml", "jar", "crt", "pem", "conf"].map(OsStr::new).map(Some).contains(&path.extension());
+        is_config(path) || (source.kind == CONFIG_MAP && !is_other && !path.to_string_lossy().contains("log4j"))
+    };
+    let words = config.init_scripts.iter().chain([&config.scripts]).flat_map(|scripts| scripts.words());
+    let mut named = words
+        .flat_map(|word| word.split(|char| !is_in_key(char) && char != '/'))
+        .map(Path::new)
+        .filter(|path| path.starts_with(mount));
+
+    folders.into_iter().flatten().any(|folder| mount == Path::new(folder))
+        || source.paths.iter().any(|path| is_config(path))
+        || named.any(may_be_config)
+}
+
 fn profile(
     pod: &Value,
     image: &str,
     config: &FormerConfig,
     options: &ConversionOptions<'_>,
 ) -> Result<ImageProfile, String> {
+    if image.split([':', '@']).any(|part| part.ends_with("/kafka-native")) {
+        return Err(format!("the image {} has neither a JVM nor Kafka's scripts; want apache/kafka", quoted(image)));
+    }
     let annotated = annotation(pod, IMAGE_PROFILE_ANNOTATION).and_then(|name| name.parse().ok());
-    let by_variables = config.uses_bitnami_names.then_some(ImageProfile::Bitnami);
+    let by_variables = config.uses_bitnami_names().then_some(ImageProfile::Bitnami);
     options.image_profile.or(annotated).or(ImageProfile::of_image(image)).or(by_variables).ok_or_else(|| {
         format!(
-            "the start script and the user of the image {} are unknown; if it is built on a known one, want \
+            "the variables and the user of the image {} are unknown; if it is built on a known one, want \
              --image-profile apache, confluent or bitnami",
             quoted(image)
         )

@@ -1,15 +1,23 @@
 //! `kraftlet new-cluster --from`: the manifests of a Kafka without kraftlet, changed into those of a new cluster with TLS.
 //!
-//! No script is interpreted, and no value of a Secret leaves a Secret. The result is checked as `inject --check` does.
+//! What decides the fate of records is carried over, or the file is refused. A guess may add a warning, and never removes
+//! or suppresses something. No script is interpreted, and no value of a Secret leaves a Secret.
+//! The result is checked as `inject --check` does.
 
 mod file_objects;
+mod shell;
 mod scripts;
+mod statements;
 mod former_config;
+mod properties;
 mod disks;
 mod former_pool;
 mod workloads;
 mod changes;
 mod services;
+mod network_policies;
+mod former_clients;
+mod start_command;
 mod stateful_set;
 mod settings;
 mod plan;

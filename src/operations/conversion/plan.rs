@@ -1,17 +1,19 @@
 //! The conversion of a file: what the settings need from it, and its new text.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
-use crate::base::{Reason, Severity, yaml};
+use crate::base::{Reason, yaml};
 use crate::inject;
-use crate::inject::{ChangedText, ManifestInputs};
+use crate::inject::{ChangedText, ManifestInputs, Reinjection};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{object_name, text};
 use crate::manifest::{InjectionRefusal, ManifestDocument};
-use crate::operations::conversion::changes::ManifestChanges;
+use crate::operations::conversion::changes::{Concern, ConversionReport, ManifestChanges};
 use crate::operations::conversion::file_objects::{CONFIG_MAP, SECRET, namespace};
 use crate::operations::conversion::former_pool::{ConversionOptions, FormerPool};
-use crate::operations::conversion::{services, settings, stateful_set, workloads};
+use crate::operations::conversion::{former_clients, network_policies, services, settings, stateful_set, workloads};
 
 /// It has no `Debug`, because the manifests may contain Secrets.
 pub(crate) struct Conversion {
@@ -28,7 +30,7 @@ pub(crate) struct Conversion {
     before: String,
     added: String,
     after: String,
-    notes: Vec<String>,
+    report: ConversionReport,
 }
 
 impl Conversion {
@@ -45,25 +47,29 @@ impl Conversion {
         let kafka_version = pools.iter().map(|pool| pool.release).fold(first.release, Ord::min);
 
         let mut changes = ManifestChanges::default();
-        changes.notes.push(summary(&name, kafka_version, &pools, first));
+        changes.report.add(Concern::Summary, summary(&name, kafka_version, &pools, first));
         for pool in &pools {
             stateful_set::convert(&mut changes, pool, &first.disks, &settings_name);
+            network_policies::add(&mut changes, pool, &pools, &options.client_ports);
         }
+        former_clients::warn(&mut changes, &all, &pools, &settings_name);
         services::convert(&mut changes, &pools, &options.client_ports);
         check_added_names(&changes, first, &settings_name)?;
         all.iter().for_each(|object| remove_server_fields(&mut changes, object));
 
         let controller_ids = settings::controller_ids(&pools);
         warn_of_other_voters(&mut changes, first, controller_ids.len());
-        warn_of_other_sets(&mut changes, &all, &pools);
+        warn_of_other_sets(&mut changes, &all, &pools, first);
         let has_secret = all.iter().copied().chain(&changes.added).any(|one| text(one, "kind") == Some(SECRET));
-        changes.notes.extend(next_steps(has_secret));
+        add_next_steps(&mut changes.report, has_secret);
+        text_warnings(&documents).for_each(|warning| changes.report.add(Concern::Other, warning));
 
         let has_pool = |one: &ManifestDocument<'_>| one.objects().iter().any(|object| is_pool(object.value, &pools));
         let (before, after) = documents.split_at(documents.iter().position(has_pool).unwrap_or_default());
-        let new_texts = |part: &[ManifestDocument<'_>]| -> Result<String, InjectionRefusal> {
-            part.iter().map(|document| new_text(document, &changes)).collect()
+        let mut new_texts = |part: &[ManifestDocument<'_>]| -> Result<String, InjectionRefusal> {
+            part.iter().map(|document| new_text(document, &mut changes)).collect()
         };
+        let (before, after) = (new_texts(before)?, new_texts(after)?);
 
         Ok(Self {
             name,
@@ -73,10 +79,10 @@ impl Conversion {
             has_dynamic_quorum: first.config.has_dynamic_quorum() && kafka_version.is_at_least(3, 9),
             controller_ids,
             settings: settings::render(&pools, &first.disks, &options.client_ports)?,
-            before: new_texts(before)?,
+            before,
             added: yaml::render_documents(&changes.added),
-            after: new_texts(after)?,
-            notes: changes.notes,
+            after,
+            report: changes.report,
         })
     }
 
@@ -84,15 +90,20 @@ impl Conversion {
     pub(crate) fn finish(self, config_map: String) -> Result<(String, Vec<String>), InjectionRefusal> {
         let manifests = yaml::join_manifests(&[self.before, config_map, self.added, self.after]);
 
-        let mut notes = self.notes;
-        for checked in inject::check_files(&[&manifests], &ManifestInputs::default()) {
+        // These have the line numbers of the output. The report has them with those of the user's file.
+        let of_text = BTreeSet::from_iter(text_warnings(&ManifestDocument::read_all("", &manifests)));
+        let inputs = ManifestInputs { reinjection: Reinjection::Replace, ..ManifestInputs::default() };
+        let mut report = self.report;
+        for checked in inject::check_files(&[&manifests], &inputs) {
             match checked {
-                Ok((_, warnings)) => notes.extend(warnings.iter().map(|warning| Severity::Warning.label(warning))),
+                Ok((_, warnings)) => {
+                    let new = warnings.into_iter().filter(|warning| !of_text.contains(warning));
+                    new.for_each(|warning| report.add(Concern::Other, warning));
+                }
                 Err(refusals) => InjectionRefusal::join(refusals.into_iter().map(Some))?,
             }
         }
-        notes.sort_by_key(|line| line.starts_with(&Severity::Warning.label("")));
-        Ok((manifests, notes))
+        Ok((manifests, report.lines()))
     }
 }
 
@@ -100,27 +111,27 @@ fn summary(name: &str, version: KafkaVersion, pools: &[FormerPool<'_>], first: &
     let pools =
         Vec::from_iter(pools.iter().map(|pool| format!("{} ({} x {})", pool.name(), pool.replicas(), pool.roles)));
     let log_dirs = Vec::from_iter(first.disks.log_dirs.iter().map(|dir| dir.display().to_string()));
-    Severity::Note.label(format_args!(
+    format!(
         "the new cluster {name} has Kafka {version}, the nodes {}, and its records in {}",
         pools.join(" and "),
         log_dirs.join(", ")
-    ))
+    )
 }
 
-fn next_steps(has_secret: bool) -> [String; 3] {
+fn add_next_steps(report: &mut ConversionReport, has_secret: bool) {
+    let empty = "this is a new, empty cluster; for one that has data, do not apply it, and run kubectl kraftlet adopt";
+    report.add(Concern::Records, empty.to_owned());
     let secret = if has_secret { "it contains a Secret, so protect it" } else { "it contains no Secret" };
-    [
-        "all listeners have TLS, so clients and exporters need a certificate: list their service accounts in the setting \
-         clients.allow, and give their pods the annotation kraftlet.dev/client"
-            .to_owned(),
-        format!("keep the output, because each run prints another cluster id; {secret}"),
-        "this is a new, empty cluster; for one that has data, do not apply it, and run kubectl kraftlet adopt".to_owned(),
-    ]
-    .map(|line| Severity::Warning.label(line))
+    report.add(Concern::Summary, format!("keep the output, because each run prints another cluster id; {secret}"));
+}
+
+/// Such as a repeated key.
+fn text_warnings(documents: &[ManifestDocument<'_>]) -> impl Iterator<Item = String> {
+    documents.iter().filter_map(|document| document.check_text().ok()).flatten()
 }
 
 /// With these fields of `kubectl get`, the API server creates no object, and updates it at most once.
-fn remove_server_fields<'a>(changes: &mut ManifestChanges<'a>, object: &'a Value) {
+fn remove_server_fields(changes: &mut ManifestChanges, object: &Value) {
     let Some(Value::Object(mut metadata)) = object.get("metadata").cloned() else { return };
     if metadata.remove("resourceVersion").is_some() {
         metadata.remove("uid");
@@ -128,29 +139,29 @@ fn remove_server_fields<'a>(changes: &mut ManifestChanges<'a>, object: &'a Value
     }
 }
 
-fn warn_of_other_sets(changes: &mut ManifestChanges<'_>, all: &[&Value], pools: &[FormerPool<'_>]) {
+fn warn_of_other_sets(changes: &mut ManifestChanges, all: &[&Value], pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
     for object in all.iter().filter(|object| text(object, "kind") == Some("StatefulSet")) {
-        if !is_pool(object, pools) && workloads::kafka_container(object, all).is_some() {
-            changes.warn(object, "it is not taken for a node of Kafka, and stays unchanged");
+        if !is_pool(object, pools) && workloads::kafka_container(object, &first.objects).is_some() {
+            changes.warn(Concern::Start, object, "it is not taken for a node of Kafka, and stays unchanged");
         }
     }
 }
 
 /// Such a file may have several clusters, or nodes outside its StatefulSets.
-fn warn_of_other_voters(changes: &mut ManifestChanges<'_>, pool: &FormerPool<'_>, controllers: usize) {
+fn warn_of_other_voters(changes: &mut ManifestChanges, pool: &FormerPool<'_>, controllers: usize) {
     let Some(voters) = pool.config.literal("controller.quorum.voters") else { return };
     let count = voters.split(',').filter(|voter| voter.contains('@')).count();
     if count > 0 && count != controllers {
-        changes.warn(pool.set, format!("the number of voters was {count}, and is {controllers} in the new cluster"));
+        changes.warn(
+            Concern::Records,
+            pool.set,
+            format!("the number of voters was {count}, and is {controllers} in the new cluster"),
+        );
     }
 }
 
 /// `kubectl apply` would replace an object of the file by an added one with its name.
-fn check_added_names(
-    changes: &ManifestChanges<'_>,
-    pool: &FormerPool<'_>,
-    settings: &str,
-) -> Result<(), InjectionRefusal> {
+fn check_added_names(changes: &ManifestChanges, pool: &FormerPool<'_>, settings: &str) -> Result<(), InjectionRefusal> {
     let added = changes.added.iter().map(|object| (text(object, "kind").unwrap_or_default(), object_name(object)));
     for (kind, name) in added.chain([(CONFIG_MAP, settings)]) {
         if pool.objects.find(kind, name).is_some() {
@@ -163,15 +174,14 @@ fn check_added_names(
 }
 
 fn is_pool(object: &Value, pools: &[FormerPool<'_>]) -> bool {
-    pools.iter().any(|pool| pool.set == object)
+    pools.iter().any(|pool| pool.is(object))
 }
 
 /// Comments and order are kept where that is possible.
-fn new_text(document: &ManifestDocument<'_>, changes: &ManifestChanges<'_>) -> Result<String, InjectionRefusal> {
+fn new_text(document: &ManifestDocument<'_>, changes: &mut ManifestChanges) -> Result<String, InjectionRefusal> {
     let mut wanted = document.value().clone();
     for object in document.objects() {
-        let new = changes.changed.iter().find(|(former, _)| *former == object.value);
-        if let Some(((_, new), place)) = new.zip(wanted.pointer_mut(object.root)) {
+        if let Some((new, place)) = changes.new_value(object.value).zip(wanted.pointer_mut(object.root)) {
             new.clone_into(place);
         }
     }
@@ -181,7 +191,11 @@ fn new_text(document: &ManifestDocument<'_>, changes: &ManifestChanges<'_>) -> R
         return Ok(source.text.clone());
     }
     match inject::change_text(&source.text, source.format, document.value(), &wanted, []) {
-        Some(ChangedText::Edited(text) | ChangedText::Rewritten(text)) => Ok(text),
+        Some(ChangedText::Edited(text)) => Ok(text),
+        Some(ChangedText::Rewritten(text)) => {
+            changes.warn(Concern::Other, &wanted, "its text is written anew, without comments and anchors");
+            Ok(text)
+        }
         None => {
             Err(invalid("a document cannot be edited in its present form; want it as kubectl prints it".to_owned()))
         }

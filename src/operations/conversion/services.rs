@@ -3,8 +3,8 @@
 use serde_json::{Map, Value, json};
 
 use crate::inject::is_headless;
-use crate::kubernetes::{list, object_name, text};
-use crate::operations::conversion::changes::{ManifestChanges, new_object, set_field};
+use crate::kubernetes::{list, object_name};
+use crate::operations::conversion::changes::{Concern, ManifestChanges, new_object, set_field};
 use crate::operations::conversion::former_pool::FormerPool;
 
 const SERVICE: &str = "Service";
@@ -31,7 +31,7 @@ pub(super) fn bootstrap_name<'a>(pools: &[FormerPool<'a>], port: u16) -> Option<
     candidates.first().map(|service| object_name(service))
 }
 
-pub(super) fn convert<'a>(changes: &mut ManifestChanges<'a>, pools: &[FormerPool<'a>], client_ports: &[u16]) {
+pub(super) fn convert(changes: &mut ManifestChanges, pools: &[FormerPool<'_>], client_ports: &[u16]) {
     for pool in pools {
         let name = headless_name(pool);
         if pool.set.pointer("/spec/serviceName") != Some(&json!(name)) {
@@ -47,18 +47,16 @@ pub(super) fn convert<'a>(changes: &mut ManifestChanges<'a>, pools: &[FormerPool
             }
             None => {
                 let service = headless_service(&name, pool, pools, client_ports);
-                changes.warn(&service, "it is added, and replaces a Service of that name from another file");
+                changes.warn(
+                    Concern::Other,
+                    &service,
+                    "it is added, and replaces a Service of that name from another file",
+                );
                 changes.add(service);
             }
         }
 
         warn_of_lost_ports(changes, pool, client_ports);
-        for policy in pool.objects.of_kind("NetworkPolicy") {
-            changes.warn(
-                policy,
-                "if it selects Kafka's pods, open the ports 9091, 9093 and 9640, and egress to the signer",
-            );
-        }
     }
 }
 
@@ -77,34 +75,43 @@ fn headless_service(name: &str, pool: &FormerPool<'_>, pools: &[FormerPool<'_>],
     service
 }
 
-fn warn_of_lost_ports(changes: &mut ManifestChanges<'_>, pool: &FormerPool<'_>, client_ports: &[u16]) {
-    let controller_listeners = pool.config.literal("controller.listener.names").unwrap_or("CONTROLLER");
-    let mut listeners = pool.config.listeners();
-    listeners.retain(|name, _| controller_listeners.split(',').all(|other| other != *name));
-
-    for service in services_of(pool) {
-        for port in list(service.get("spec"), "ports").iter().filter_map(|one| target_port(pool, one)) {
-            if listeners.values().any(|former| *former == Some(port)) && !client_ports.contains(&port) {
-                changes.warn(service, format!("its port {port} of the pods has no listener for clients any more"));
-            }
+fn warn_of_lost_ports(changes: &mut ManifestChanges, pool: &FormerPool<'_>, client_ports: &[u16]) {
+    let former_ports = pool.config.broker_ports();
+    for service in pool.objects.of_kind(SERVICE) {
+        let is_for_all = selects(service, pool, false);
+        if !is_for_all && !selects(service, pool, true) {
+            continue;
+        }
+        let ports = list(service.get("spec"), "ports").iter().filter_map(|one| target_port(pool, one));
+        for port in ports.filter(|port| former_ports.contains(port)) {
+            let problem = match client_ports.contains(&port) {
+                false => "has no listener for clients any more",
+                true if is_for_all => continue,
+                true => "needs a certificate, and the brokers advertise only their names inside Kubernetes",
+            };
+            changes.warn(Concern::Clients, service, format!("its port {port} of the pods {problem}"));
         }
     }
 }
 
 /// The Services that select all pods of the pool.
 fn services_of<'a>(pool: &FormerPool<'a>) -> impl Iterator<Item = &'a Value> {
-    let labels = pool.pod.pointer("/metadata/labels").unwrap_or(&Value::Null);
-    pool.objects.of_kind(SERVICE).filter(move |service| {
-        let selector = service.pointer("/spec/selector").and_then(Value::as_object);
-        selector.is_some_and(|all| !all.is_empty() && all.iter().all(|(key, value)| labels.get(key) == Some(value)))
-    })
+    pool.objects.of_kind(SERVICE).filter(move |service| selects(service, pool, false))
+}
+
+/// With `or_one`, the selector may have the labels that Kubernetes gives each pod of a StatefulSet.
+fn selects(service: &Value, pool: &FormerPool<'_>, or_one: bool) -> bool {
+    let matches = |(key, value): (&String, &Value)| match key.as_str() {
+        "statefulset.kubernetes.io/pod-name" => {
+            or_one && value.as_str().and_then(|pod| pod.rsplit_once('-')).is_some_and(|(set, _)| set == pool.name())
+        }
+        "apps.kubernetes.io/pod-index" => or_one,
+        _ => pool.labels().get(key) == Some(value),
+    };
+    let selector = service.pointer("/spec/selector").and_then(Value::as_object);
+    selector.is_some_and(|all| !all.is_empty() && all.iter().all(matches))
 }
 
 fn target_port(pool: &FormerPool<'_>, service_port: &Value) -> Option<u16> {
-    let mut target = service_port.get("targetPort").or(service_port.get("port"))?;
-    if let Some(name) = target.as_str() {
-        let mut ports = list(Some(pool.container), "ports").iter();
-        target = ports.find(|port| text(port, "name") == Some(name))?.get("containerPort")?;
-    }
-    target.as_u64()?.try_into().ok()
+    pool.port_number(service_port.get("targetPort").or(service_port.get("port"))?)
 }

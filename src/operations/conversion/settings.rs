@@ -1,18 +1,19 @@
 //! The settings that follow from the former pools.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use crate::base::{Reason, yaml};
+use crate::cluster;
+use crate::cluster::{DEFAULT_NODE_ID_COUNT, PoolEntry, PropertyGroups};
+use crate::kubernetes::is_dns_name;
 use crate::manifest::InjectionRefusal;
 use crate::operations::conversion::disks::PodDisks;
+use crate::operations::conversion::file_objects::NamedValue;
 use crate::operations::conversion::former_pool::FormerPool;
 use crate::operations::conversion::{services, stateful_set};
-
-/// The default size of a pool's range of node ids.
-const IDS_OF_POOL: u32 = 1000;
 
 /// More than the settings accept, so a typing error is refused before it takes much memory.
 const MAX_CONTROLLERS: usize = 10_001;
@@ -24,7 +25,7 @@ pub(super) fn controller_ids(pools: &[FormerPool<'_>]) -> Vec<u32> {
 
 /// The node ids of each pool.
 fn node_ids<'p, 'a>(pools: &'p [FormerPool<'a>]) -> impl Iterator<Item = (&'p FormerPool<'a>, Range<u32>)> {
-    pools.iter().zip((0_u32..).step_by(IDS_OF_POOL as usize)).map(|(pool, first)| {
+    pools.iter().zip((0_u32..).step_by(DEFAULT_NODE_ID_COUNT as usize)).map(|(pool, first)| {
         let start = first.saturating_add(ordinals_start(pool));
         (pool, start..start.saturating_add(pool.replicas()))
     })
@@ -36,21 +37,17 @@ pub(super) fn render(
     storage: &PodDisks<'_>,
     client_ports: &[u16],
 ) -> Result<String, InjectionRefusal> {
-    let mut text = String::from("pools:\n");
-    for (pool, ids) in node_ids(pools) {
-        let name = yaml::render_inline(&json!(pool.name()));
-        let roles = pool.roles.to_string().replace(',', ", ");
-        text += &format!("- statefulSet: {name}\n  roles: [{roles}]\n  replicas: {}\n", pool.replicas());
-        yaml::write_entry(&mut text, 2, "service", &json!(services::headless_name(pool)));
-        let start = ordinals_start(pool);
-        if start > 0 {
-            yaml::write_entry(&mut text, 2, "ordinalsStart", &json!(start));
-        }
-        if ids.start > start {
-            text += &format!("  nodeIds: {{first: {}}}\n", ids.start - start);
-        }
-    }
+    let entries = node_ids(pools).map(|(pool, ids)| PoolEntry {
+        service: Some(services::headless_name(pool)),
+        ordinals_start: ordinals_start(pool),
+        first_node_id: (ids.start - ordinals_start(pool)).into(),
+        ..PoolEntry::new(pool.name(), pool.roles, pool.replicas())
+    });
+    let mut text = cluster::render_pools(entries);
 
+    if let Some(domain) = cluster_domain(pools)? {
+        yaml::write_entry(&mut text, 0, "clusterDomain", &json!(domain));
+    }
     if let Some(name) = client_ports.first().and_then(|port| services::bootstrap_name(pools, *port)) {
         yaml::write_entry(&mut text, 0, "bootstrapService", &json!(name));
     }
@@ -59,32 +56,50 @@ pub(super) fn render(
         yaml::write_entry(&mut text, 2, "metadataLogDir", &json!(dir));
     }
 
-    let properties = properties(pools)?;
-    if !properties.is_empty() {
-        yaml::write_entry(&mut text, 0, "properties", &Value::Object(properties));
+    Ok(text + &cluster::render_property_groups(&properties(pools)?))
+}
+
+/// What follows `.svc.` in the nodes' former addresses, unless that is the default.
+fn cluster_domain<'p>(pools: &'p [FormerPool<'_>]) -> Result<Option<&'p str>, InjectionRefusal> {
+    let domains_in = |key: &'static str| {
+        let lists = pools.iter().flat_map(|pool| pool.config.values(key)).filter_map(NamedValue::public_value);
+        let domains = lists.flat_map(|list| list.split(',')).filter_map(|address| {
+            let (host, rest) = address.split_once(".svc.")?;
+            Some(rest.split(':').next()?.trim_end_matches('.'))
+                .filter(|domain| host.contains('.') && is_dns_name(domain))
+        });
+        BTreeSet::from_iter(domains)
+    };
+    let keys = ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "advertised.listeners"];
+    let domains = keys.into_iter().map(domains_in).find(|domains| !domains.is_empty()).unwrap_or_default();
+    if domains.len() > 1 {
+        let domains = Vec::from_iter(domains).join(" and ");
+        let message =
+            format!("the nodes' addresses end in {domains}; want the domain of your Kubernetes cluster in all");
+        return Err(InjectionRefusal::new(Reason::ManifestInvalid, message));
     }
-    Ok(text)
+    Ok(domains.into_iter().find(|domain| *domain != cluster::default_cluster_domain()))
 }
 
 fn ordinals_start(pool: &FormerPool<'_>) -> u32 {
     pool.number("/ordinals/start").unwrap_or_default()
 }
 
-/// The lines of the mounted files by role. The properties in variables stay there.
-fn properties(pools: &[FormerPool<'_>]) -> Result<Map<String, Value>, InjectionRefusal> {
+/// The properties of files and scripts by role. The properties in variables stay there.
+fn properties<'p>(pools: &'p [FormerPool<'_>]) -> Result<PropertyGroups<'p>, InjectionRefusal> {
     let mut groups = BTreeMap::new();
     for pool in pools {
         let group = if pools.len() == 1 { "all" } else { pool.roles.short_name() };
-        let lines = stateful_set::file_properties(pool, false);
+        let lines = stateful_set::carried_properties(pool, false);
         if *groups.entry(group).or_insert_with(|| lines.clone()) != lines {
             let message = format!(
-                "StatefulSet {}: its server.properties differs from that of another one with the same roles; want the \
-                 differences in variables",
+                "StatefulSet {}: its files or scripts have other properties than those of another one with the same roles; \
+                 move the differences into variables",
                 pool.name()
             );
             return Err(InjectionRefusal::new(Reason::PropertiesInvalid, message));
         }
     }
     groups.retain(|_, lines| !lines.is_empty());
-    Ok(groups.into_iter().map(|(group, lines)| (group.to_owned(), json!(lines))).collect())
+    Ok(groups)
 }

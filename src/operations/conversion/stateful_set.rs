@@ -9,23 +9,33 @@ use crate::kubernetes::{
     CLUSTER_ANNOTATION, CONTAINER_ANNOTATION, IMAGE_PROFILE_ANNOTATION, INJECT_ANNOTATION, list, text,
 };
 use crate::operations::adoption::REPLACED_FIELDS;
-use crate::operations::conversion::changes::{ManifestChanges, new_object, set_field};
+use crate::operations::conversion::changes::{Concern, ManifestChanges, new_object, set_field};
 use crate::operations::conversion::disks::{PodDisks, path_of};
-use crate::operations::conversion::file_objects::{SECRET, variable_source};
+use crate::operations::conversion::file_objects::{CONFIG_MAP, MissingSource, SECRET, variable_source};
 use crate::operations::conversion::former_pool::FormerPool;
-use crate::operations::conversion::scripts::PodScripts;
+use crate::operations::conversion::properties::is_replaced;
+use crate::operations::conversion::start_command;
 use crate::workloads::KAFKA_CONTAINER;
 use crate::{cluster, kafka};
 
-/// Besides the keys that kraftlet sets, these belong to the former listeners, or to ZooKeeper.
-const OBSOLETE_PREFIXES: [&str; 4] = ["listener.name.", "sasl.", "early.start.listeners", "zookeeper."];
+/// The beginnings of the variables from which Bitnami's entry point makes logins and keystores.
+const BITNAMI_LOGINS: [&str; 8] = [
+    "KAFKA_CLIENT_PASSWORDS",
+    "KAFKA_CLIENT_USERS",
+    "KAFKA_CONTROLLER_PASSWORD",
+    "KAFKA_CONTROLLER_USER",
+    "KAFKA_INTER_BROKER_PASSWORD",
+    "KAFKA_INTER_BROKER_USER",
+    "KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS",
+    "KAFKA_TLS_",
+];
 
 const PROPERTIES_VOLUME: &str = "former-properties";
 
 /// `storage` has the log directories of the settings, and `settings_name` is their ConfigMap.
-pub(super) fn convert<'a>(
-    changes: &mut ManifestChanges<'a>,
-    pool: &FormerPool<'a>,
+pub(super) fn convert(
+    changes: &mut ManifestChanges,
+    pool: &FormerPool<'_>,
     storage: &PodDisks<'_>,
     settings_name: &str,
 ) {
@@ -36,20 +46,8 @@ pub(super) fn convert<'a>(
         removed.extend(former.map(|_| field.to_owned()));
     }
 
-    let mut init_containers = Vec::new();
-    for one in list(pool.pod.get("spec"), "initContainers") {
-        let name = text(one, "name").unwrap_or_default();
-        let mut scripts = PodScripts::default();
-        scripts.add_container(one, &pool.objects.mounted_files(pool.pod, one));
-        if scripts.formats_storage() {
-            removed.push(format!("the init container {name}"));
-        } else {
-            let advice = "remove it if it configures Kafka, or waits for a former port or a client without TLS";
-            changes.warn(pool.set, format!("the init container {name} stays; {advice}"));
-            init_containers.push(one);
-        }
-    }
-    changes.set(pool.set, &["spec", "template", "spec", "initContainers"], json!(init_containers));
+    start_command::add(changes, pool, &mut container);
+    remove_formatters(changes, pool);
 
     let variables = remove_variables(changes, pool, &mut container);
     if !variables.is_empty() {
@@ -60,8 +58,8 @@ pub(super) fn convert<'a>(
     }
 
     let mut mounts = list(Some(pool.container), "volumeMounts").to_vec();
-    replace_file(changes, pool, &mut mounts);
-    mount_disk(changes, pool, storage, &mut mounts);
+    replace_files(changes, pool, &mut mounts);
+    mount_disks(changes, pool, storage, &mut mounts);
     set_field(&mut container, &["volumeMounts"], json!(mounts));
 
     let mut containers = list(pool.pod.get("spec"), "containers").to_vec();
@@ -72,24 +70,41 @@ pub(super) fn convert<'a>(
     warn_of_losses(changes, pool);
 }
 
-/// The properties of the mounted file that are carried over, if it is in a Secret or else in a ConfigMap.
-pub(super) fn file_properties<'p>(pool: &'p FormerPool<'_>, is_secret: bool) -> BTreeMap<&'p str, &'p str> {
-    let lines = pool.config.of_file.iter().filter(|line| line.is_secret == is_secret);
-    let kept = lines.filter(|line| !is_replaced(&line.name));
-    kept.filter_map(|line| Some((line.name.as_str(), line.value.as_deref()?))).collect()
+/// The properties of files and scripts that go into a Secret, or else those that go into the settings.
+pub(super) fn carried_properties<'p>(pool: &'p FormerPool<'_>, is_secret: bool) -> BTreeMap<&'p str, &'p str> {
+    let lines = pool.properties.carried.iter().filter_map(|line| Some((line, line.value.as_deref()?)));
+    let needs_secret = |key: &str, value: &str| cluster::is_secret(key) && !value.contains("${");
+    let wanted = lines.filter(|(line, value)| is_secret == (line.is_secret || needs_secret(&line.name, value)));
+    wanted.map(|(line, value)| (line.name.as_str(), value)).collect()
 }
 
-fn is_replaced(key: &str) -> bool {
-    cluster::key_rejection(key).is_some() || OBSOLETE_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+/// Such a container would give the disks the former cluster id.
+fn remove_formatters(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
+    let mut kept = Vec::new();
+    for (container, scripts) in list(pool.pod.get("spec"), "initContainers").iter().zip(&pool.config.init_scripts) {
+        let name = text(container, "name").unwrap_or_default();
+        let fate = if scripts.formats_storage {
+            "is removed, because it formats the disks; add its other steps again, if it has any"
+        } else {
+            kept.push(container);
+            "stays; remove it if it formats the disks, or uses a former listener"
+        };
+        changes.warn(Concern::Start, pool.set, format!("the init container {name} {fate}"));
+    }
+    changes.set(pool.set, &["spec", "template", "spec", "initContainers"], json!(kept));
 }
 
 /// Returns the names of the removed variables. An object in `envFrom` is copied, because the former pods read it.
 fn remove_variables<'p>(
-    changes: &mut ManifestChanges<'_>,
+    changes: &mut ManifestChanges,
     pool: &'p FormerPool<'_>,
     container: &mut Value,
 ) -> Vec<&'p str> {
-    let is_removed = |name: &str| cluster::variable_key(name, pool.profile).is_some_and(|key| is_replaced(&key));
+    let is_login = |name: &str| {
+        pool.profile == ImageProfile::Bitnami && BITNAMI_LOGINS.iter().any(|start| name.starts_with(start))
+    };
+    let is_obsolete = |key: String| is_replaced(&key) || pool.properties.overridden.contains(&key);
+    let is_removed = |name: &str| cluster::variable_key(name, pool.profile).is_some_and(is_obsolete) || is_login(name);
     let mut env = list(Some(pool.container), "env").to_vec();
     env.retain(|variable| !text(variable, "name").is_some_and(is_removed));
 
@@ -115,28 +130,43 @@ fn remove_variables<'p>(
         }
     }
 
-    let removed = Vec::from_iter(pool.config.variables.keys().map(String::as_str).filter(|name| is_removed(name)));
+    let removed =
+        Vec::from_iter(pool.config.scripts.variables.keys().map(String::as_str).filter(|name| is_removed(name)));
     let kept_text = json!(env).to_string();
     for name in removed.iter().filter(|name| kept_text.contains(&format!("$({name})"))) {
-        changes.warn(pool.set, format!("a variable refers to $({name}), which is removed; give it another value"));
+        changes.warn(
+            Concern::Start,
+            pool.set,
+            format!("a variable refers to $({name}), which is removed; give it another value"),
+        );
     }
     set_field(container, &["env"], json!(env));
     set_field(container, &["envFrom"], json!(env_from));
     removed
 }
 
-/// Removes the mount of the former `server.properties`. The lines of a Secret go into a new Secret.
-fn replace_file<'a>(changes: &mut ManifestChanges<'a>, pool: &FormerPool<'a>, mounts: &mut Vec<Value>) {
-    let Some(file) = &pool.config.file else { return };
-    let files = pool.objects.mounted_files(pool.pod, pool.container);
-    mounts.retain(|mount| {
-        let inside = Vec::from_iter(files.iter().map(|one| &one.path).filter(|path| path.starts_with(path_of(mount))));
-        inside != [file] || ![Some(file.as_path()), file.parent()].contains(&Some(path_of(mount)))
-    });
+/// Removes the mounts of the former files with properties. The lines of a Secret go into a new Secret.
+fn replace_files(changes: &mut ManifestChanges, pool: &FormerPool<'_>, mounts: &mut Vec<Value>) {
+    let mounted = pool.objects.mounted_files(pool.pod, pool.container);
+    for file in &pool.config.files {
+        mounts.retain(|mount| {
+            let folder = path_of(mount);
+            let inside = Vec::from_iter(mounted.iter().map(|one| &one.path).filter(|path| path.starts_with(folder)));
+            let has_only_file = inside == [file] && (folder == file || Some(folder) == file.parent());
+            // An init container writes its copy of the file there.
+            let is_copy = inside.is_empty() && folder.ends_with("server.properties");
+            !has_only_file && !is_copy
+        });
+    }
 
-    let secret_lines = file_properties(pool, true);
+    let mut origins = Vec::from_iter(pool.config.files.iter().map(|file| file.display().to_string()));
+    origins.extend(has_command(pool).then(|| "its command".to_owned()));
+    let origins = origins.join(" and ");
+    if !pool.config.files.is_empty() || !carried_properties(pool, false).is_empty() {
+        changes.note(pool.set, format!("the properties of {origins} are in the settings"));
+    }
+    let secret_lines = carried_properties(pool, true);
     if secret_lines.is_empty() {
-        changes.note(pool.set, format!("the properties of {} are in the settings", file.display()));
         return;
     }
     let name = format!("{}-kraftlet-properties", pool.name());
@@ -150,30 +180,45 @@ fn replace_file<'a>(changes: &mut ManifestChanges<'a>, pool: &FormerPool<'a>, mo
     changes.set(pool.set, &["spec", "template", "spec", "volumes"], json!(volumes));
     mounts
         .push(json!({"name": PROPERTIES_VOLUME, "mountPath": cluster::default_properties_folder(), "readOnly": true}));
-    changes.note(pool.set, format!("the properties of {} are in the new Secret {name}", file.display()));
+    changes.note(pool.set, format!("the secret properties of {origins} are in the new Secret {name}"));
 }
 
-/// The settings have the same log directories for all pools.
-fn mount_disk(
-    changes: &mut ManifestChanges<'_>,
-    pool: &FormerPool<'_>,
-    storage: &PodDisks<'_>,
-    mounts: &mut Vec<Value>,
-) {
-    let Some(log_dir) = storage.log_dirs.first() else { return };
-    if pool.disks.disk_of(log_dir).is_none() {
-        let mut mount = pool.disks.mount.clone();
-        set_field(&mut mount, &["mountPath"], json!(path_of(storage.mount)));
+/// The settings have the same directories for all pools. A pool that lacks a disk at one of them mounts another one there.
+fn mount_disks(changes: &mut ManifestChanges, pool: &FormerPool<'_>, storage: &PodDisks<'_>, mounts: &mut Vec<Value>) {
+    let used = Vec::from_iter(storage.dirs().filter_map(|dir| pool.disks.disk_of(dir)));
+    let mut unused = Vec::from_iter(pool.disks.dirs().filter_map(|dir| pool.disks.disk_of(dir)));
+    let first = unused.first().copied();
+    unused.retain(|disk| !used.contains(disk));
+    unused.dedup();
+
+    let lacking = storage.dirs().filter(|dir| pool.disks.disk_of(dir).is_none());
+    let mut places = Vec::from_iter(lacking.filter_map(|dir| storage.disk_of(dir)).map(path_of));
+    places.dedup();
+    for (index, place) in places.iter().enumerate() {
+        let Some(mut mount) = unused.get(index).copied().or(first).cloned() else { continue };
+        // Two directories of Kafka must not be the same folder of one disk.
+        if index >= unused.len() {
+            set_field(&mut mount, &["subPath"], json!(format!("kraftlet-{index}")));
+        }
+        set_field(&mut mount, &["mountPath"], json!(place));
+        let name = text(&mount, "name").unwrap_or_default();
+        changes.note(pool.set, format!("its disk {name} is also mounted at {}", place.display()));
         mounts.push(mount);
-        changes.note(pool.set, format!("its disk is also mounted at {}", path_of(storage.mount).display()));
     }
-    if pool.disks.is_former_dir_unknown || pool.disks.log_dirs.first() != Some(log_dir) {
+
+    for disk in unused.iter().skip(places.len()) {
+        let (name, path) = (text(disk, "name").unwrap_or_default(), path_of(disk).display());
+        let cause = "because all pools have the log directories and the metadata.log.dir of the first brokers";
+        changes.warn(Concern::Records, pool.set, format!("its disk {name} at {path} stays unused, {cause}"));
+    }
+    let is_uncertain = pool.properties.stated.iter().any(|key| key.starts_with("log.dir"));
+    if is_uncertain || pool.disks.log_dirs.first() != storage.log_dirs.first() {
         let risk = "so init may not notice if the disks have data";
-        changes.warn(pool.set, format!("its former log directory is not carried over, {risk}"));
+        changes.warn(Concern::Records, pool.set, format!("its former log directory is not carried over, {risk}"));
     }
 }
 
-fn annotate<'a>(changes: &mut ManifestChanges<'a>, pool: &FormerPool<'a>, settings_name: &str) {
+fn annotate(changes: &mut ManifestChanges, pool: &FormerPool<'_>, settings_name: &str) {
     let mut annotations = vec![(INJECT_ANNOTATION, "true".to_owned()), (CLUSTER_ANNOTATION, settings_name.to_owned())];
     let name = text(pool.container, "name").unwrap_or_default();
     if name != KAFKA_CONTAINER {
@@ -190,29 +235,54 @@ fn annotate<'a>(changes: &mut ManifestChanges<'a>, pool: &FormerPool<'a>, settin
     }
 }
 
-fn warn_of_losses(changes: &mut ManifestChanges<'_>, pool: &FormerPool<'_>) {
-    let config = &pool.config;
+fn has_command(pool: &FormerPool<'_>) -> bool {
+    ["command", "args"].iter().any(|field| pool.container.get(field).is_some())
+}
+
+fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
+    let (config, properties) = (&pool.config, &pool.properties);
+    let mut warn = |concern, message: String| changes.warn(concern, pool.set, message);
+    if !properties.unread.is_empty() {
+        let keys = properties.unread.join(", ");
+        warn(Concern::Records, format!("not carried over from a script or template: {keys}; set them again"));
+    }
+    if !properties.stated.is_empty() {
+        let keys = properties.stated.join(", ");
+        warn(Concern::Records, format!("the variables apply, although a script or file also sets {keys}"));
+    }
+    if has_command(pool) {
+        warn(Concern::Start, "its start script is not carried over, apart from its literal properties".to_owned());
+    }
+    for MissingSource { kind, name, paths } in pool.objects.missing_sources(pool.pod, pool.container) {
+        if paths.is_empty() {
+            warn(
+                Concern::Start,
+                format!("{kind} {name} is not in the file; init refuses its variables for ids and listeners"),
+            );
+        } else if kind == CONFIG_MAP {
+            warn(
+                Concern::Records,
+                format!("{kind} {name} is not in the file; unless you add it, properties in it are lost"),
+            );
+        }
+    }
+    if config.scripts.variables.contains_key("KAFKA_JMX_PORT") && !config.scripts.variables.contains_key("JMX_PORT") {
+        warn(Concern::Other, "the JMX port of Kafka will be closed; to keep it, set the variable JMX_PORT".to_owned());
+    }
+
     let names = Vec::from_iter(config.listeners().into_keys());
     let listeners = if names.is_empty() { "listeners".to_owned() } else { format!("listeners ({})", names.join(", ")) };
+    let keys = config.statements.iter().map(|one| one.property.name.as_str());
+    let is_tls_option = |key: &&str| {
+        key.starts_with("ssl.") && kafka::is_key_of_any_release(key) && cluster::key_rejection(key).is_none()
+    };
+    let options =
+        String::from_iter(BTreeSet::from_iter(keys.filter(is_tls_option)).into_iter().flat_map(|key| [", ", key]));
     let super_users =
         if config.has("super.users") { "; so is super.users, which is the setting superUsers" } else { "" };
-    changes.warn(pool.set, format!("its {listeners} are lost, with their logins and keystores{super_users}"));
-
-    let unread = config.of_scripts.iter();
-    let keys = BTreeSet::from_iter(unread.map(|line| line.name.as_str()).filter(|key| !is_replaced(key)));
-    if !keys.is_empty() {
-        let keys = Vec::from_iter(keys).join(", ");
-        changes.warn(pool.set, format!("not carried over from a script or template: {keys}; set them again"));
-    } else if REPLACED_FIELDS.iter().take(2).any(|field| pool.container.get(field).is_some()) {
-        changes.warn(pool.set, "its start script is not carried over");
-    }
-
-    let has_config = |path: &str| {
-        let is_folder = path == pool.profile.config_folder() || Some(path) == pool.profile.mounted_config_folder();
-        is_folder || path.ends_with(".properties") || config.scripts.names_config_in(path)
-    };
-    for source in pool.objects.missing_sources(pool.pod, pool.container, has_config) {
-        let risk = "a server.properties in it is lost, and init refuses its variables for ids and listeners";
-        changes.warn(pool.set, format!("{source} is not in the file; unless you add it, {risk}"));
-    }
+    let advice = "clients need a certificate, and an entry in the setting clients.allow";
+    warn(
+        Concern::Clients,
+        format!("its {listeners} are lost, with their logins{options} and keystores{super_users}; {advice}"),
+    );
 }

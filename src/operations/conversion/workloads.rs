@@ -20,10 +20,11 @@ pub(super) fn find_pools<'a>(
 ) -> Result<Vec<FormerPool<'a>>, InjectionRefusal> {
     InjectionRefusal::join(all.iter().map(|object| annotation_refusal(object)))?;
 
+    let objects = FileObjects::new(all);
     let mut pools = Vec::new();
     let mut refusals = Vec::new();
-    for (workload, index) in kafka_workloads(all) {
-        match FormerPool::read(workload, index, FileObjects::beside(workload, all), options) {
+    for (workload, index) in kafka_workloads(all, &objects) {
+        match FormerPool::read(workload, index, objects.beside(workload), options) {
             Ok(pool) => pools.push(pool),
             Err(refusal) => refusals.push(Some(refusal)),
         }
@@ -49,16 +50,17 @@ fn annotation_refusal(object: &Value) -> Option<InjectionRefusal> {
 
 /// Each workload with the index of Kafka's container. Clients and Kafka Connect often run in Kafka's image, so that alone
 /// counts only with a disk, or if nothing else is found.
-fn kafka_workloads<'a>(all: &[&'a Value]) -> Vec<(&'a Value, usize)> {
+fn kafka_workloads<'a>(all: &[&'a Value], objects: &FileObjects<'a>) -> Vec<(&'a Value, usize)> {
     let mut nodes = Vec::new();
     let mut others = Vec::new();
     for &workload in all.iter().filter(|object| text(object, "kind") != Some("Job")) {
-        let Some((index, config)) = kafka_container(workload, all) else { continue };
+        let Some((index, config)) = kafka_container(workload, objects) else { continue };
         let is_stateful = text(workload, "kind") == Some("StatefulSet");
         let has_disk = !list(workload.get("spec"), "volumeClaimTemplates").is_empty();
-        let is_node = config.has("process.roles")
-            || (is_stateful && config.is_of_node())
-            || (has_disk && !config.scripts.runs_connect());
+        let runs_connect =
+            ["connect-distributed", "connect-standalone", "mirror-maker"].iter().any(|name| config.scripts.has(name));
+        let is_node =
+            config.has("process.roles") || (is_stateful && config.is_of_node()) || (has_disk && !runs_connect);
         if is_node {
             nodes.push((workload, index));
         } else {
@@ -69,9 +71,9 @@ fn kafka_workloads<'a>(all: &[&'a Value]) -> Vec<(&'a Value, usize)> {
 }
 
 /// The index and the properties of the container that has Kafka's name or image, or the properties of a node.
-pub(super) fn kafka_container(workload: &Value, all: &[&Value]) -> Option<(usize, FormerConfig)> {
+pub(super) fn kafka_container<'a>(workload: &'a Value, objects: &FileObjects<'a>) -> Option<(usize, FormerConfig)> {
     let pod = workload.pointer("/spec/template")?;
-    let objects = FileObjects::beside(workload, all);
+    let objects = objects.beside(workload);
     let found = KafkaContainer::find(pod).ok();
     for (index, container) in list(pod.get("spec"), "containers").iter().enumerate() {
         if found.as_ref().is_some_and(|kafka| kafka.container != container) {

@@ -96,7 +96,11 @@ membership: {{brokers: manual, controllers: manual}}
 storage: {{logDirs: [/var/lib/kafka/data/logs]}}
 authorizer: none
 pools:
-- {{statefulSet: events, service: events, roles: [broker, controller], replicas: 3, nodeIds: {{first: 1}}}}
+- statefulSet: events
+  roles: [broker, controller]
+  replicas: 3
+  service: events
+  nodeIds: {{first: 1}}
 properties:
   all:
     default.replication.factor: "1"
@@ -148,9 +152,9 @@ fn dedicated_pools_keep_their_ids_racks_and_properties() {
     check(
         &running(&[controllers, zone("east", 100), zone("west", 2000)]),
         &[
-            "roles: [controller], replicas: 3, nodeIds: {first: 0, last: 99}}",
-            "{statefulSet: east, service: brokers, roles: [broker], replicas: 3, nodeIds: {first: 100}, rack: of-east}",
-            "nodeIds: {first: 2000}, rack: of-west}",
+            "roles: [controller]\n      replicas: 3\n      service: events-controller-headless\n      nodeIds: {first: 0, last: 99}",
+            "statefulSet: east\n      roles: [broker]\n      replicas: 3\n      service: brokers\n      nodeIds: {first: 100}\n      rack: of-east",
+            "nodeIds: {first: 2000}\n      rack: of-west",
             "  broker:\n        num.io.threads: \"4\"",
         ],
     );
