@@ -18,6 +18,7 @@ const GATE: &[&str] = &[
     "kubernetes/journey/",
     "kubernetes/upgrade-from-release/4d037e3",
     "kubernetes/undo/helm-4",
+    "kubernetes/own-statefulset/new",
     "source/tests-with-privileges",
     "source/lints",
     "source/shell-scripts",

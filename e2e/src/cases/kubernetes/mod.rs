@@ -127,7 +127,11 @@ pub(crate) fn cases() -> Vec<TestCase> {
             .needs(WORKERS)
             .needs_programs(&[apt::KCAT]),
         before_installation(USUAL, "guides/without-helm", COMBINED_PODS, guides::without_helm),
-        case(USUAL, "own-statefulset/new", COMBINED_PODS, guides::own_statefulset::new_cluster),
+        TestCase {
+            weight: WHOLE_MACHINE,
+            ..case(USUAL, "own-statefulset/new", COMBINED_PODS, guides::own_statefulset::new_cluster)
+        },
+        case(USUAL, "own-statefulset/own-image", COMBINED_PODS, guides::own_statefulset::own_image).needs(WORKERS),
         case(USUAL, "own-statefulset/parallel", COMBINED_PODS, guides::own_statefulset::data_with_parallel),
         case(USUAL, "own-statefulset/ordered", COMBINED_PODS, guides::own_statefulset::data_with_ordered_ready),
         case(USUAL, "combined", COMBINED_PODS, combined::run),

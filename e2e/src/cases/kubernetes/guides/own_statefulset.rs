@@ -5,13 +5,29 @@ use std::fs;
 use anyhow::Result;
 
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
+use crate::kubernetes::disks::DISK_SIZE;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::network::API_IP;
 use crate::kubernetes::volumes::create_volumes;
 use crate::manual::first_block;
+use crate::process::output_of;
 use crate::wait;
 
 const HAND_MADE: &str = include_str!("../../../../kubernetes/hand-made.yaml");
 const PROBE: &str = "tcpSocket: {port: 9092}";
+
+/// It allows what the former nodes needed, and nothing else.
+const FORMER_POLICY: &str = "---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: events}
+spec:
+  podSelector: {matchLabels: {app: events}}
+  ingress:
+  - ports: [{port: 9092}, {port: 9093}]
+  egress:
+  - ports: [{port: 9092}, {port: 9093}, {port: 53, protocol: UDP}, {port: 53}]
+";
 
 const RECORDS: usize = 500;
 
@@ -36,6 +52,36 @@ pub(crate) fn new_cluster(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.expect_no_restarts(true)?;
 
     follow_recipes(&reader)
+}
+
+/// The image has Kafka in `/opt/kafka`, and Bitnami's names of variables. The workers enforce NetworkPolicies.
+pub(crate) fn own_image(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let (usual, own) = ("localhost/apache/kafka:4.4.0", "localhost/platform/kafka:4.4.0");
+    output_of(&mut kafka.cluster.node.ctr(&["images", "tag", "--force", usual, own]))?;
+    kafka.cluster.start_workers(kafka.context)?;
+
+    let former = HAND_MADE
+        .replace(usual, own)
+        .replace("env:\n", "env:\n        - {name: KAFKA_CFG_NUM_PARTITIONS, value: '2'}\n")
+        .replace("/opt/kafka/bin/kafka-server-start.sh", "/entrypoint.sh")
+        .replace("10Gi", DISK_SIZE);
+    let reader = PageReader::new(kafka)?;
+    fs::write(reader.folder.join("kafka.yaml"), former + FORMER_POLICY)?;
+    reader.run("kraftlet new-cluster --from kafka.yaml | kubectl apply -f -\n", "kafka-server-start")?;
+    kafka.expect_ready()?;
+    let to_api = kafka.in_kafka("events-0", &format!("exec 3<>/dev/tcp/{API_IP}/443"));
+    kafka.context.verify("the policies deny other connections", to_api.is_err())?;
+    kafka.in_kafka("events-0", "echo 'first order' | /run/kraftlet/kafka console-producer --sync --topic orders")?;
+
+    let before = kafka.uid("events-0")?;
+    reader.run(
+        "kubectl rollout restart statefulset events\nkubectl rollout status statefulset events --timeout=15m\n",
+        "",
+    )?;
+    kafka.expect_replaced("events-0", &before)?;
+    let consumer = "/run/kraftlet/kafka console-consumer --topic orders --from-beginning --max-messages 1";
+    let read = kafka.in_kafka("events-1", consumer)?;
+    kafka.context.verify_observed("the record is there after the rolling update", read.contains("first order"), &read)
 }
 
 /// The new log directory is the former one.
