@@ -344,6 +344,7 @@ fn literal_properties_of_scripts_arrive() {
         "printf 'node.id=%s\\nlog.retention.hours=-1\\n' $ID > f",
         "HOURS=-1\n{ echo log.retention.hours=$HOURS; } > f",
         "export KAFKA_LOG_RETENTION_HOURS=-1",
+        "set -a; KAFKA_LOG_RETENTION_HOURS=-1",
         "KAFKA_LOG_RETENTION_HOURS=-1 exec /etc/kafka/docker/run",
         "sed -i 's|^log.retention.hours=.*|log.retention.hours=-1|' /opt/kafka/config/server.properties",
         "if a; then echo log.retention.hours=-1 > f; else echo log.retention.hours=-1 > g; fi",
@@ -375,6 +376,9 @@ fn variables_have_their_place_in_the_order_of_precedence() {
     check("echo log.retention.hours=${KAFKA_LOG_RETENTION_HOURS:-1} > f; kafka-server-start.sh f", true);
 
     // Without the entry point, Kafka may never have had the variable's value.
+    for script in ["kafka-server-start.sh f", "unset KAFKA_LOG_RETENTION_HOURS"] {
+        convert(&former(script), &[]).assert_notes(&["log.retention.hours apply, but a script or file may have"]);
+    }
     let direct = former("echo log.retention.hours=-1 > f; kafka-server-start.sh f");
     assert_refused(&direct, &["log.retention.hours has another value in a script or file"]);
     convert(&replaced(&direct, "'24'", "'-1'"), &[]);
@@ -386,7 +390,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         let former = with_files(script, files).replace(LOG_DIRS, "");
         let variable = format!("KAFKA_{}", key.to_uppercase().replace('.', "_"));
         assert_refused(&former, &[&format!("StatefulSet orders: {key} is set in a way"), &variable]);
-        convert(&with_variable(&former, &variable, value), &[]).assert_notes(&[&format!("also sets {key}")]);
+        convert(&with_variable(&former, &variable, value), &[])
+            .assert_notes(&[&format!("the variables for {key} apply")]);
     };
     for script in [
         "kafka-server-start.sh f --override log.retention.ms=$((DAYS * 86400000))",
@@ -394,6 +399,7 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         "[ $ID = 0 ] && echo log.retention.ms=1000 >> f",
         "if a; then MS=1; else MS=2; fi; echo log.retention.ms=$MS >> f",
         "echo log.retention.ms=1 >> f; echo log.retention.ms=2 >> g",
+        "echo log.retention.$UNIT=5 >> f",
         "set_property log.retention.ms -1",
         "printf '%s=%s\\n' log.retention.ms -1 >> f",
         "sed -i 's/^log.retention.ms=.*/log.retention.ms=1000/' f",
@@ -409,6 +415,9 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         ("1.properties", "node.id=1\nlog.cleanup.policy=delete"),
     ];
     check("cp /in/$ID.properties f", &of_pods, "log.cleanup.policy", "compact");
+
+    let in_variable = with_variable(&with_files("echo $LINES > f", &[]), "LINES", "log.retention.ms=-1 node.id=$(ID)");
+    assert_refused(&in_variable, &["KAFKA_LOG_RETENTION_MS"]);
 
     let own_image = changed(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")]);
     let former = with_variable(&own_image, "DEFAULT_REPLICATION_FACTOR", "2");

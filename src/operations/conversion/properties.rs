@@ -17,7 +17,7 @@ pub(super) struct FormerProperties {
     pub overridden: BTreeSet<String>,
     /// The keys of scripts and templates whose values are not carried over.
     pub unread: Vec<String>,
-    /// The keys of scripts and templates for which a variable is taken instead.
+    /// The keys whose variables apply, although the former Kafka may have had another value.
     pub stated: Vec<String>,
     pub log_dirs: Option<String>,
     pub metadata_log_dir: Option<String>,
@@ -90,8 +90,9 @@ impl FormerProperties {
                 is_higher.then_some(&own.property)
             }
             (_, Some(variable)) => {
-                self.stated
-                    .extend(others.iter().any(|one| one.property.value != variable.value).then(|| key.to_owned()));
+                let may_be_new = may_ignore_variables && others.is_empty() && is_critical(key);
+                let is_doubtful = may_be_new || others.iter().any(|one| one.property.value != variable.value);
+                self.stated.extend(is_doubtful.then(|| key.to_owned()));
                 None
             }
             (_, None) if !is_known && !others.is_empty() => {

@@ -248,7 +248,10 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     }
     if !properties.stated.is_empty() {
         let keys = properties.stated.join(", ");
-        warn(Concern::Records, format!("the variables apply, although a script or file also sets {keys}"));
+        warn(
+            Concern::Records,
+            format!("the variables for {keys} apply, but a script or file may have given Kafka other values"),
+        );
     }
     if has_command(pool) {
         warn(Concern::Start, "its start script is not carried over, apart from its literal properties".to_owned());

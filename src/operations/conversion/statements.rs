@@ -100,7 +100,24 @@ pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_ka
             }
             "printf" => arguments.iter().for_each(|text| found.add_lines(text, line)),
             "sed" => arguments.iter().for_each(|text| found.add_edits(text, edit, file_keys)),
+            "unset" => {
+                let keys = arguments
+                    .iter()
+                    .filter_map(|name| key_of_variable(name))
+                    .filter(|key| is_kafka_key(key) && cluster::key_rejection(key).is_none());
+                keys.for_each(|key| found.add(&key, None, StatementSource::Mention, false));
+            }
             _ => found.add_words(scripts, is_kafka),
+        }
+    }
+
+    // A variable may have whole lines or arguments. The commands have those that are literal.
+    for variable in scripts.variables.values() {
+        let is_expanded = |value: &&str| scripts.referenced.contains(&variable.name) && is_literal(value);
+        if variable.public_value().filter(is_expanded).is_none() {
+            let command = &ShellCommand { is_secret: variable.is_secret, ..ShellCommand::default() };
+            let lines = variable.value.as_deref().filter(|value| value.contains('=')).unwrap_or_default();
+            CommandStatements { command, statements: &mut statements }.add_mentions(lines);
         }
     }
     statements
@@ -178,6 +195,7 @@ impl CommandStatements<'_> {
                 !["", "local", "readonly"].contains(&command.program())
                     || scripts.variables.contains_key(name)
                     || scripts.words().any(|word| word == name)
+                    || scripts.commands.iter().any(|one| one.program() == "set" && one.has("-a"))
             };
             let is_option = name == "JMX_PORT" || (name.starts_with("KAFKA_") && name.ends_with("_OPTS"));
             match key_of_variable(name) {
@@ -213,6 +231,8 @@ impl CommandStatements<'_> {
 
             let value = after.trim_start_matches(':').strip_prefix('=').and_then(|all| all.split_whitespace().next());
             let name = name.trim_matches(['.', '-']);
+            // A script may compute the unit.
+            let name = if name == "log.retention" { cluster::RETENTION_TIME } else { name };
             let key = value.and_then(|_| key_of_variable(name)).unwrap_or_else(|| name.to_owned());
             // Scripts often read the keys that kraftlet sets, such as the node id.
             let is_only_read = value.is_none() && cluster::key_rejection(&key).is_some() && !key.contains("log.dir");
