@@ -17,16 +17,17 @@ const OTHER_KEYS: [&str; 8] = [
 ];
 
 /// The words that people put before a subject. The key of a plug-in begins with a name of its own.
-const SCOPES: [&str; 11] =
-    ["broker", "cleaner", "default", "delete", "kafka", "local", "log", "logs", "offset", "offsets", "topic"];
+const SCOPES: [&str; 15] =
+    ["broker", "cleaner", "default", "delete", "kafka", "local", "log", "logs", "message", "offset", "offsets", "segment", "state", "topic", "transaction"];
 
-const SUBJECTS: [&str; 9] = [
+const SUBJECTS: [&str; 10] = [
     "cleanup",
     "compaction",
     "flush",
     "min.compaction",
     "min.insync",
     "min.isr",
+    "replica.factor",
     "replication.factor",
     "retention",
     "unclean.leader",
@@ -98,7 +99,9 @@ mod tests {
              LOG_RETENTION_DAYS kafka.log.retention.hours log.local.retention.hours offsets.retention.days \
              delete.retention.ms cleanup.policy log.cleaner.policy log.compaction.enable min.insync.replica min.isr \
              replication.factor default.topic.replication.factor offset.topic.replication.factor \
-             unclean.leader.election flush.ms log.cleaner.delete.retention.hours log.flush.interval.seconds",
+             unclean.leader.election flush.ms log.cleaner.delete.retention.hours log.flush.interval.seconds \
+             log.message.retention.hours log.segment.retention.hours default.replica.factor \
+             transaction.state.replication.factor transaction.state.log.min.insync.replicas",
             true,
         );
         check(

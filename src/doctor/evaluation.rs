@@ -36,7 +36,7 @@ impl ClusterObservation<'_> {
         self.check_quorum(&nodes.all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
         if self.node_files.first().is_some_and(|local| local.inputs.cluster.lacks_formed_mark()) {
-            report.all.extend(formation::check_unmarked_cluster(&agents::snapshots(&self.agents)));
+            report.all.extend(formation::check_unmarked_cluster(true, &agents::snapshots(&self.agents)));
         }
 
         explanation::explain(&mut report, &self.agents, None, now);

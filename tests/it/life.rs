@@ -104,8 +104,34 @@ fn pods_that_could_not_start_without_the_mark_are_not_stopped() {
 
     // The way out for a pod that `init` has refused.
     proxied.objects.remove(STATE);
-    proxied.objects.edit(&format!("{PODS}/events-0"), |pod| pod["status"]["phase"] = json!("Pending"));
+    let after_reboot = json!({
+        "phase": "Running",
+        "initContainerStatuses": [{"name": "kraftlet-init", "state": {"terminated": {"exitCode": 2}}}],
+        "containerStatuses": [{"name": "kafka", "state": {"terminated": {"exitCode": 255}}}],
+    });
+    for status in [json!({"phase": "Pending"}), after_reboot] {
+        proxied.objects.edit(&format!("{PODS}/events-0"), |pod| pod["status"] = status.clone());
+        check(&proxied, "stop events", 0, "Nothing has been changed");
+    }
     check(&proxied, "stop events --confirm", 0, "Cluster events is stopped");
+}
+
+#[test]
+fn doctor_reports_a_generated_id_that_the_webhook_has_not_marked() {
+    const ID: &str = "Xk3vXo2uTwq9ZQbn0eM1Jw";
+    let proxied = installed();
+    proxied.objects.edit(CONFIG_MAP, |map| {
+        let lines = SETTINGS.lines().filter(|line| !line.starts_with("formed:") && !line.starts_with("clusterId:"));
+        map["data"]["cluster.yaml"] = json!(Vec::from_iter(lines).join("\n"));
+    });
+    for formed in [false, true] {
+        let record = json!({"formatVersion": 1, "clusterId": ID, "formed": formed, "initialControllers": {}});
+        proxied.objects.put(STATE, json!({"metadata": {}, "data": {"events.identity.json": record.to_string()}}));
+        let (_, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+        assert!(printed.contains("checks of events-0"), "{printed}");
+        assert_eq!(printed.contains("ClusterNotMarkedFormed"), !formed, "{printed}");
+        assert!(!printed.contains("formed: true"), "{printed}");
+    }
 }
 
 #[test]

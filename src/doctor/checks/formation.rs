@@ -4,11 +4,16 @@ use crate::base::Reason;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding};
 use crate::health::Snapshot;
 
-/// For a cluster that [lacks the mark](crate::cluster::Cluster::lacks_formed_mark).
-pub fn check_unmarked_cluster(snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
+/// For a cluster of several nodes that is not marked as formed. Settings without an id of their own cannot have `formed`.
+pub fn check_unmarked_cluster(has_own_id: bool, snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
     let has_leader = |snapshot: &&Snapshot| snapshot.quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
-    let cause = "the cluster has a leader, but neither the settings nor the webhook's record mark it as formed, so no \
-                 pod could start again; set formed: true in the settings";
+    let cause = if has_own_id {
+        "the cluster has a leader, but neither the settings nor the webhook's record mark it as formed, so no pod could \
+         start again; set formed: true in the settings"
+    } else {
+        "the cluster has a leader, but the webhook has not marked it as formed, so after a stop of all nodes one empty \
+         disk could erase all replicas; let the webhook reach the agents"
+    };
     let settings = CheckedObject::new(DoctorArea::Quorum, "settings");
     snapshots.iter().any(has_leader).then(|| settings.warning(Reason::ClusterNotMarkedFormed, cause))
 }
@@ -21,8 +26,8 @@ mod tests {
     #[test]
     fn mark_is_needed_from_the_first_leader_on() {
         let mut snapshot = full_snapshot();
-        assert!(check_unmarked_cluster(&[&snapshot]).is_some());
+        assert!(check_unmarked_cluster(true, &[&snapshot]).is_some());
         snapshot.quorum.as_mut().unwrap().leader = None;
-        assert!(check_unmarked_cluster(&[&snapshot]).is_none());
+        assert!(check_unmarked_cluster(true, &[&snapshot]).is_none());
     }
 }

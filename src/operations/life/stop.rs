@@ -50,15 +50,16 @@ pub(crate) fn stop(global: &ClusterArgs, args: &KubectlStopArgs) -> Result<Comma
     args.cluster.run(global, "stop", async |cluster| {
         let sets = cluster.stateful_sets().await?;
         let running = Vec::from_iter(sets.iter().filter(|set| set.spec.replicas > 0));
-        // If `init` has refused a pod because the cluster is not marked as formed, a stop is the way out.
+        // If `init` has refused a pod because the cluster is not marked as formed, a stop is the way out. After a
+        // reboot of its machine, such a pod has the phase Running (`getPhase` of the kubelet).
         let pods = cluster.pods().await.map_err(|error| cluster.failure(&error))?;
-        let is_any_pending = pods.iter().any(|pod| pod.status.phase == "Pending");
+        let do_all_run = pods.iter().all(|pod| pod.is_kafka_running());
         for set in &running {
             // The webhook refuses each change of a pool that is being removed. No other pool may have stopped by then.
             let settings = StoredSettings::read(&cluster.api, set.config_map().unwrap_or_default()).await?;
             pool_of(set, settings.as_ref())?;
             check_disks_are_kept(cluster, set)?;
-            if !is_any_pending && let Some(settings) = &settings {
+            if do_all_run && let Some(settings) = &settings {
                 check_formed_mark(&cluster.api, &settings.cluster).await?;
             }
             let nodes = pluralize(set.spec.replicas as usize, "node");

@@ -53,9 +53,9 @@ pub(super) async fn check_formed_mark(
     report: &mut DoctorReport,
 ) {
     let Some(cluster) = settings.values().next() else { return };
-    match state::lacks_formed_mark(&session.api, cluster).await {
-        Ok(true) => report.all.extend(doctor::check_unmarked_cluster(snapshots)),
-        Ok(false) => {}
+    match state::with_stored_identity(&session.api, cluster.clone()).await {
+        Ok(cluster) if cluster.formed || cluster.is_single_node() => {}
+        Ok(cluster) => report.all.extend(doctor::check_unmarked_cluster(cluster.has_own_id, snapshots)),
         Err(error) => report.add_unchecked(format_args!("the record of the cluster: {}", error_chain(&error))),
     }
 }
