@@ -46,7 +46,7 @@ pub fn placeholder_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
         for password in referenced_passwords(key, line) {
             if is_placeholder(password.text, |name| has_provider(properties, name)) {
                 let message = format!(
-                    "{key}: the password of user {} is a placeholder, so anybody can log in with its text; want a real \
+                    "{key}: the password of User:{} is a placeholder, so anybody can log in with its text; want a real \
                      password, or its config provider in the properties",
                     password.user
                 );
