@@ -64,8 +64,11 @@ pub fn demoted_principals(cluster: &Cluster, listener: &Listener, lines: &[Prope
     let between_nodes = cluster.listeners.iter().filter(|one| one.is_between_nodes());
     let of_nodes = Vec::from_iter(between_nodes.filter_map(|one| cluster.certificate(one)));
 
-    let may_trust_further_ca =
-        !certificate.trust_anchor_files.is_empty() || !of_nodes.iter().any(|one| one.has_issuer_of(certificate));
+    // In the nodes' certificate, `trust` may replace a root that another certificate of the same source keeps.
+    let has_same_anchors = |one: &&CertificateConfig| {
+        one.has_issuer_of(certificate) && (one.trust_anchor_files.is_empty() || one.is_from_signer())
+    };
+    let may_trust_further_ca = !certificate.trust_anchor_files.is_empty() || !of_nodes.iter().any(has_same_anchors);
     let is_for_storage =
         listener_value(lines, listener, LISTENER_KEY).is_some_and(|name| name.eq_ignore_ascii_case(&listener.name));
     let applies_rules = cluster.authorizer != Authorizer::None

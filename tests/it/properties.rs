@@ -154,6 +154,23 @@ fn further_ca_of_a_listener_cannot_issue_the_nodes_name() {
 }
 
 #[test]
+fn root_that_only_the_nodes_drop_cannot_issue_their_name() {
+    for (source, trust, is_demoted) in
+        [("secret: {name: tls}", "/issuer.crt", true), ("secret: {name: tls}", "", false), ("signer: {}", "/a", false)]
+    {
+        let cluster = with_settings(
+            "listeners: [{name: A, port: 1, for: [controllers], certificate: own}, \
+             {name: B, port: 2, for: [brokers], certificate: own}, {name: C, port: 3, for: [clients], certificate: other}]",
+        );
+        let both = format!("  own: {{source: {{{source}}}, trust: [{trust}]}}\n  other: {{source: {{{source}}}}}\n");
+        cluster.edit("certificates:\n", &format!("certificates:\n{both}"));
+
+        let rules = lines_with(&cluster, "demo-broker-0", "listener.name.c.ssl.principal.mapping.rules").concat();
+        assert_eq!(rules.contains("(CN=demo-node)$/unprivileged:"), is_demoted, "{source} {trust}");
+    }
+}
+
+#[test]
 fn super_users_are_only_excluded_where_that_works() {
     let listeners = |internal: &str, client: &str| {
         format!(
