@@ -94,7 +94,8 @@ pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings};
 pub use parse::{max_memory_bytes, parse_settings, settings_schema};
 pub use password_references::{
-    has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, referenced_passwords,
+    has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, placeholders_of_other_roles,
+    referenced_passwords,
 };
 pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
 pub(crate) use pool::DEFAULT_NODE_ID_COUNT;

@@ -45,16 +45,32 @@ pub fn placeholder_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
     for (key, line) in properties {
         for password in referenced_passwords(key, line) {
             if is_placeholder(password.text, |name| has_provider(properties, name)) {
-                let message = format!(
-                    "{key}: the password of User:{} is a placeholder, so anybody can log in with its text; want a real \
-                     password, or its config provider in the properties",
-                    password.user
-                );
-                findings.push(property_warning(Reason::PasswordIsPlaceholder, &message));
+                findings.push(placeholder_finding(key, password.user));
             }
         }
     }
     findings
+}
+
+/// The same for the users that only the nodes of other roles would keep. Their config providers are unknown here.
+pub fn placeholders_of_other_roles(cluster: &Cluster, own: &BTreeMap<&str, &str>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for line in cluster.properties.all_lines().iter().filter(|line| !own.contains_key(line.key.as_str())) {
+        for ReferencedPassword { user, text, .. } in referenced_passwords(&line.key, &line.value) {
+            if is_placeholder(text, |_| true) && is_login_of_cluster(cluster, &line.key, &line.value, user) {
+                findings.push(placeholder_finding(&line.key, user));
+            }
+        }
+    }
+    findings
+}
+
+fn placeholder_finding(key: &str, user: &str) -> Finding {
+    let message = format!(
+        "{key}: the password of User:{user} is a placeholder, so anybody can log in with its text; want a real password, \
+         or its config provider in the properties"
+    );
+    property_warning(Reason::PasswordIsPlaceholder, &message)
 }
 
 /// Whether the whole password is `$(NAME)`, `${NAME}`, or a reference that no config provider resolves.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::{Finding, Reason};
 use crate::certificates;
 use crate::certificates::CertificateBundle;
-use crate::cluster::{Authorizer, QuorumVoters, misspelt_for_records};
+use crate::cluster::{Authorizer, QuorumVoters, misspelt_for_records, placeholders_of_other_roles};
 use crate::node::certificates::CheckedCertificate;
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
@@ -42,6 +42,8 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         refusals.extend(placeholders.map(refusal_of_new_cluster));
 
         // With the lines of other roles: once the controllers have formed the cluster, its brokers are no longer refused.
+        let of_others = placeholders_of_other_roles(cluster, &inputs.server_properties.values());
+        refusals.extend(of_others.iter().map(refusal_of_new_cluster));
         let mut lines = cluster.properties.all_lines();
         lines.retain(|line| !inputs.server_properties.lines.contains(line));
         lines.extend_from_slice(&inputs.server_properties.lines);

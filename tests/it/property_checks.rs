@@ -391,6 +391,21 @@ fn placeholder_of_nodes_or_agents_stops_only_a_new_cluster() {
 }
 
 #[test]
+fn placeholder_of_the_brokers_stops_new_controllers() {
+    for (node, other, code, want) in
+        [("${A}", "hunter2", 64, &["[PasswordIsPlaceholder]"][..]), ("hunter2", "${A}", 0, &[])]
+    {
+        let users = format!(r#"username="node" password="{node}" user_node="{node}" user_other="{other}""#);
+        let line = format!("listener.name.internal.plain.sasl.jaas.config: '{PLAIN} {users};'");
+        let settings = format!("{}properties: {{broker: {{{line}}}}}\n", listeners(&sasl("PLAIN"), TLS));
+
+        let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+        cluster.edit("kind: KafkaCluster\n", &format!("kind: KafkaCluster\n{settings}"));
+        assert_exit(&cluster.init(&[("POD_NAME", "demo-controller-0")]), code, want);
+    }
+}
+
+#[test]
 fn placeholder_becomes_no_scram_credential() {
     let cluster =
         cluster_with("scramUsers: [{name: a, mechanism: SCRAM-SHA-512, passwordFile: FOLDER/password}]\n", "");
