@@ -72,6 +72,13 @@ impl ClusterClients {
         Self { nodes, clients: clients.into_values().collect(), failures, listed_at }
     }
 
+    /// With SASL, a node presents no certificate to its peers. Its engine shows it, on a listener that is not for clients.
+    pub fn note_anonymous_nodes(&mut self, is_only_for_nodes: impl Fn(&str) -> bool) {
+        for client in self.clients.iter_mut().filter(|client| client.certificate.is_none()) {
+            client.is_node = !client.lacks_engine && is_only_for_nodes(client.listener.as_str());
+        }
+    }
+
     /// Every client since this time is listed. `None` if a node has a gap, or if there is no node.
     pub fn complete_since(&self) -> Option<SystemTime> {
         let times: Option<Vec<SystemTime>> = self.nodes.iter().map(|node| node.observing_since).collect();
@@ -160,6 +167,23 @@ mod tests {
         assert_eq!((shop.pods.len(), shop.addresses.len()), (2, 1));
         assert_eq!(Vec::from_iter(merged.failures.iter().map(|one| one.count)), [2]);
         assert_eq!(merged.complete_since(), Some(at(4)));
+    }
+
+    #[test]
+    fn anonymous_node_needs_the_engine_and_a_listener_for_nodes() {
+        let shop = certificate("CN=shop", "1a");
+        for (listener, certificate, lacks_engine, want) in [
+            ("INTERNAL", None, false, true),
+            ("INTERNAL", None, true, false),
+            ("INTERNAL", Some(shop.clone()), false, false),
+            ("CLIENT", None, false, false),
+        ] {
+            let listener = BoundedText::new(listener);
+            let seen = ObservedClient { listener, certificate, lacks_engine, ..client(&shop, 1) };
+            let mut merged = cluster(vec![Ok(node(vec![seen]))]);
+            merged.note_anonymous_nodes(|name| name == "INTERNAL");
+            assert_eq!(merged.clients[0].is_node, want, "{merged:?}");
+        }
     }
 
     #[test]

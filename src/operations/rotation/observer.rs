@@ -89,7 +89,8 @@ impl<'a> RotationObserver<'a> {
         let keeping = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(keeps_connections));
         let keep_connections = keeping.map(|(agent, _)| agent.name.clone()).collect();
         let policy = settings.clients.as_ref();
-        let clients = access::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period);
+        let mut clients = access::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period).await?;
+        clients.seen.note_anonymous_nodes(|name| settings.listener(name).is_some_and(|one| !one.is_for_clients()));
         let listeners = settings
             .listeners
             .iter()
@@ -103,7 +104,7 @@ impl<'a> RotationObserver<'a> {
             stores,
             unknown_nodes,
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
-            clients: clients.await?,
+            clients,
         };
         Ok(ObservedRotation { observation, secret, issuer, input_error, revision, pods, keep_connections })
     }
