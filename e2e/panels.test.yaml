@@ -74,6 +74,8 @@ tests:
   - {eval_time: 5m, expr: 'sum(panel{title="Ready nodes"})', exp_samples: [{value: 0.5}]}
   - {eval_time: 85m, expr: 'sum(panel{title="Ready nodes"})', exp_samples: [{value: 0}]}
   - {eval_time: 85m, expr: 'sum(panel{title="Clusters", query="Nodes not ready"})', exp_samples: [{value: 2}]}
+  # NaN, which the panel shows as "stopped".
+  - {eval_time: 95m, expr: 'count(panel{title="Ready nodes"} != panel{title="Ready nodes"})', exp_samples: [{value: 1}]}
   - {eval_time: 95m, expr: 'sum(panel{title="Clusters", query="Nodes"})', exp_samples: [{value: 0}]}
   - {eval_time: 95m, expr: 'sum(panel{title="Clusters", query="Nodes not ready"})', exp_samples: [{value: 0}]}
   - {eval_time: 105m, expr: 'panel{title="Clusters"}'}
@@ -92,6 +94,7 @@ tests:
   - {series: 'kraftlet_quorum_leader{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-controller-0", instance="controller-0"}', values: "1000x5"}
   - {series: 'kraftlet_quorum_voter_fetch_age_seconds{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-controller-0", instance="controller-0", voter="1001"}', values: "0.5x5"}
   - {series: 'kafka_controller_offlinepartitionscount{job="kraftlet-kafka", namespace="kafka", kafka_cluster="events", pod="events-controller-0", instance="controller-0"}', values: "0x5"}
+  - {series: 'kafka_replicas_underreplicatedpartitions{job="kraftlet-kafka", namespace="kafka", kafka_cluster="events", pod="events-broker-0", instance="broker-0"}', values: "0x5"}
   promql_expr_test:
   - {eval_time: 0m, expr: 'sum(panel{title="Quorum leader"})', exp_samples: [{value: 1000}]}
   - {eval_time: 2m, expr: 'panel{title="Quorum leader"}'}
@@ -99,6 +102,8 @@ tests:
   - {eval_time: 2m, expr: 'panel{title="Time since the last fetch of each voter"}'}
   - {eval_time: 0m, expr: 'sum(panel{title="Offline partitions"})', exp_samples: [{value: 0}]}
   - {eval_time: 2m, expr: 'panel{title="Offline partitions"}'}
+  - {eval_time: 0m, expr: 'sum(panel{title="Under-replicated partitions"})', exp_samples: [{value: 0}]}
+  - {eval_time: 2m, expr: 'panel{title="Under-replicated partitions"}'}
 - name: a leaf for 30 days has the colour of its alert with 10, 5 and 1 days left
   interval: 1m
   input_series:

@@ -120,6 +120,16 @@ fn target_labels_have_a_limited_length() {
     assert!(!regexes.is_empty() && regexes.iter().all(|regex| regex.ends_with(",253})")), "{regexes:?}");
 }
 
+/// Grafana's reducer `lastNotNull` skips NaN too.
+#[test]
+fn panel_with_a_text_for_nan_keeps_that_value() {
+    let [cluster, _] = dashboards();
+    let panels = cluster["panels"].as_array().unwrap().iter();
+    let with_text = panels.filter(|panel| values(panel, &["match"]).contains(&"nan"));
+    let reducers = Vec::from_iter(with_text.map(|panel| &panel["options"]["reduceOptions"]["calcs"][0]));
+    assert_eq!(reducers, ["last"]);
+}
+
 #[test]
 fn dashboard_panels_do_not_overlap() {
     for dashboard in dashboards() {
