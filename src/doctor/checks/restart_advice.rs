@@ -13,6 +13,9 @@ use crate::health::{CertificateSnapshot, START_REFUSALS, Snapshot};
 pub(crate) const FROZEN_REMEDY: &str =
     "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
 
+/// The command follows.
+pub(crate) const MOVE_REMEDY: &str = "its peers reach each other; to stop it although its agent refuses";
+
 /// The reasons whose messages ask for a restart.
 const RESTART_REASONS: [Reason; 9] = [
     Reason::DedicatedControllerNotReloadable,
@@ -60,7 +63,7 @@ pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&S
         let obstacle = if has_failed { "the certificate source fails" } else { "a new pod could not start" };
         for finding in findings.iter_mut().filter(|finding| advises_restart(finding) || offers_stop(finding)) {
             warn_against_restart(finding, obstacle);
-            finding.evidence.retain(|line| line.as_str() != FROZEN_REMEDY);
+            finding.evidence.retain(|line| line.as_str() != FROZEN_REMEDY && !line.as_str().starts_with(MOVE_REMEDY));
             finding.next = Some(NextCommand::Status);
         }
         return;

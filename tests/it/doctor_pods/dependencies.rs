@@ -32,7 +32,10 @@ fn cluster_with_terminating_pod() -> FakeCluster {
 }
 
 pub(crate) fn cluster_with_signer() -> FakeCluster {
-    let proxied = cluster();
+    with_signer(cluster())
+}
+
+pub(super) fn with_signer(proxied: FakeCluster) -> FakeCluster {
     install(&proxied.objects);
     proxied.objects.edit(SETTINGS, |settings| {
         let text = &mut settings["data"]["cluster.yaml"];
@@ -41,7 +44,7 @@ pub(crate) fn cluster_with_signer() -> FakeCluster {
     proxied
 }
 
-fn scale_to_zero(deployment: &mut Json) {
+pub(super) fn scale_to_zero(deployment: &mut Json) {
     deployment["spec"]["replicas"] = json!(0);
     deployment["status"] = json!({});
 }

@@ -9,10 +9,12 @@ use kraftlet::base::reporting::{BoundedText, HealthCondition};
 use kraftlet::health::{RenewalOutcome, Snapshot};
 use kraftlet::quorum::{BrokerStatus, PeerLink, ResponseTimes, StopFinding};
 
+use crate::doctor_pods::dependencies::{scale_to_zero, with_signer};
 use crate::doctor_pods::{
     POD, STATEFUL_SET, change_template, cluster, edit_pod, edit_status, findings, minutes_ago, warnings,
 };
 use crate::support::fake_kubectl_proxy::FakeCluster;
+use crate::support::installation::SIGNER;
 use crate::support::plugin::{PROXY_SCRIPT, run_plugin, set_agent_status, snapshot_of};
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
@@ -228,6 +230,17 @@ fn way_to_stop_is_shown_only_while_the_peers_reach_each_other() {
         fail_links(&proxied, &[(0, 2)], failure, None);
         assert!(!report().contains("kubectl cordon"), "{}", report());
     }
+}
+
+#[test]
+fn way_to_stop_is_not_shown_while_the_signer_is_down() {
+    let proxied = with_signer(three_nodes());
+    let report = || format!("{:#}", json!(findings(&proxied, 1)));
+    fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], Reason::PeerUnreachable, None);
+    assert!(report().contains("kubectl delete pod events-1"), "{}", report());
+
+    proxied.objects.edit(SIGNER, scale_to_zero);
+    assert!(report().contains("do not restart this pod") && !report().contains("kubectl delete"), "{}", report());
 }
 
 #[test]

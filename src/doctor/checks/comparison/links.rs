@@ -14,7 +14,7 @@ use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity,
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::comparison::join_pods;
 use crate::doctor::checks::pods;
-use crate::doctor::checks::restart_advice::FROZEN_REMEDY;
+use crate::doctor::checks::restart_advice::{FROZEN_REMEDY, MOVE_REMEDY};
 use crate::health;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
@@ -332,8 +332,7 @@ impl LinkedNode<'_> {
             return None;
         }
         Some(format!(
-            "its peers reach each other; to stop it although its agent refuses: kubectl cordon {} && kubectl delete pod {name} \
-             -n {} --grace-period 30",
+            "{MOVE_REMEDY}: kubectl cordon {} && kubectl delete pod {name} -n {} --grace-period 30",
             self.pod.machine(),
             self.pod.metadata.namespace
         ))
