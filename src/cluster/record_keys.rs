@@ -17,8 +17,23 @@ const OTHER_KEYS: [&str; 8] = [
 ];
 
 /// The words that people put before a subject. The key of a plug-in begins with a name of its own.
-const SCOPES: [&str; 15] =
-    ["broker", "cleaner", "default", "delete", "kafka", "local", "log", "logs", "message", "offset", "offsets", "segment", "state", "topic", "transaction"];
+const SCOPES: [&str; 15] = [
+    "broker",
+    "cleaner",
+    "default",
+    "delete",
+    "kafka",
+    "local",
+    "log",
+    "logs",
+    "message",
+    "offset",
+    "offsets",
+    "segment",
+    "state",
+    "topic",
+    "transaction",
+];
 
 const SUBJECTS: [&str; 10] = [
     "cleanup",

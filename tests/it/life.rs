@@ -297,10 +297,14 @@ fn enlarge_stops_at_an_infeasible_size() {
         let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "enlarge events --size 200Gi");
         assert!(code == 2 && failed.contains("cannot get 200Gi: the text of ControllerResizeError"), "{failed}");
         assert!(failed.contains("with a smaller size") && !failed.contains("Set the size"), "{failed}");
+        assert!(failed.contains("or with the former one"), "{failed}");
     }
 
     // The fake API server gives a new object no generation.
-    proxied.objects.edit(STATEFUL_SET, |set| set["metadata"]["generation"] = json!(1));
+    let set_generation = || proxied.objects.edit(STATEFUL_SET, |set| set["metadata"]["generation"] = json!(1));
+    set_generation();
+    check(&proxied, "enlarge events --size 10Gi", 0, "StatefulSet events gives 10Gi to new pods");
+    set_generation();
     // The resizer has not noticed the smaller size yet.
     check(&proxied, "enlarge events --size 20Gi --timeout 1s", 1, "StatefulSet events gives 20Gi to new pods");
     set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));

@@ -193,8 +193,10 @@ impl Enlargement<'_> {
             let name = object_name(&claim);
             let growth = self.size.growth_of(&claim);
             if let ClaimGrowth::Infeasible(error) = &growth {
-                let advice = "run the command again with a smaller size; if the volumes cannot grow, add a pool with \
-                              larger disks, and then remove this one (docs/scaling.md)";
+                // The driver usually responds after the template has got this size.
+                let advice = "run the command again with a smaller size, or with the former one, because new claims may \
+                              request this size too; if the volumes cannot grow, then add a pool with larger disks, and \
+                              remove this one (docs/scaling.md)";
                 return Err(self.refusal(name, error.as_str(), advice));
             }
             if growth != ClaimGrowth::NotRequested {
