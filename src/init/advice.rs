@@ -48,7 +48,15 @@ impl RefusedStart<'_> {
                 self.inputs.node.pod,
                 self.namespace_flag()
             )],
-            Reason::EmptyDiskOtherControllersMissing => Vec::from_iter(self.for_deleted_disks()),
+            Reason::EmptyDiskOtherControllersMissing => {
+                // Brokers drop the partitions that a new metadata log lacks.
+                let remedy = if self.inputs.cluster.is_single_node() {
+                    "to accept that committed records may be lost, add the pod to storage.formatEmptyDiskOf"
+                } else {
+                    "if a broker still has its disk, recover the quorum from it (docs/how-to/lost-quorum.md)"
+                };
+                [remedy.to_owned()].into_iter().chain(self.for_deleted_disks()).collect()
+            }
             Reason::EmptyDiskLeaderMissing | Reason::EmptyDiskPartitionsUnknown => {
                 let others = "start the other nodes; if their disks are lost too, see docs/how-to/lost-quorum.md";
                 [Some(others.to_owned()), self.for_ordered_start(), self.for_deleted_disks()]

@@ -41,13 +41,11 @@ fn ways_out(NodeInputs { cluster, node, run_folder, .. }: &NodeInputs) -> Vec<St
             "if the other nodes have run without a break, set it, and delete this pod: `kubectl delete pod {}{flag}`",
             node.pod
         ),
-        format!(
-            "otherwise stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`, set it, and start them with \
-             `kubectl kraftlet start {name}{flag}`"
-        ),
-        "if most controllers have lost their disks, they may have formed a new quorum: before that start, give them \
-         empty disks again, and then recover the quorum (docs/how-to/lost-quorum.md)"
+        format!("otherwise stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`, and set it"),
+        "if the only controller or most of them have lost their disks, they may have formed a new quorum, which would \
+         erase this disk: give them empty disks again, and recover the quorum after the start (docs/how-to/lost-quorum.md)"
             .to_owned(),
+        format!("then start the pods with `kubectl kraftlet start {name}{flag}`"),
     ];
     if node.namespace.is_none() {
         let note = run_folder.join(UNMARKED_FILE);

@@ -68,9 +68,6 @@ pub enum EmptyDiskStart {
     AsObserver,
 }
 
-/// How to override a refusal. This may lose committed records, so it is only mentioned if no other controller has them.
-const ACCEPT_LOSS: &str = "to accept that committed records may be lost, add the pod to storage.formatEmptyDiskOf";
-
 /// Evaluates the responses of the other controllers. None are needed if the empty disk is known to do no harm.
 ///
 /// `directory_id` is given if the directory is formatted and only the log is missing.
@@ -93,8 +90,7 @@ pub fn evaluate_controller_disk(
         FormationEvidence::Formed(evidence) => evidence.as_str(),
     };
     if !desired.has_other_controllers {
-        let message =
-            format!("{evidence}, and there is no other controller that could hold its records; {ACCEPT_LOSS}");
+        let message = format!("{evidence}, and there is no other controller that could hold its records");
         return Err(StorageRefusal::new(Reason::EmptyDiskOtherControllersMissing, message));
     }
     // The cluster may be forming now. Only its leader can tell whether this node still has its initial vote.
@@ -424,9 +420,7 @@ mod tests {
                 );
                 assert_eq!(
                     refusal.to_string(),
-                    "the cluster is marked as formed, and there is no other controller that could \
-                     hold its records; to accept that committed records may be lost, add the pod to \
-                     storage.formatEmptyDiskOf"
+                    "the cluster is marked as formed, and there is no other controller that could hold its records"
                 );
             }
         }

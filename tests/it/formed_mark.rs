@@ -99,6 +99,24 @@ fn empty_disk_waits_and_is_advised_nothing_harmful() {
 }
 
 #[test]
+fn only_controller_is_advised_to_recover_from_its_brokers() {
+    let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+    cluster.edit("roles: [controller]\n  replicas: 3", "roles: [controller]\n  replicas: 1");
+    mount_record(&cluster, &own_id(&cluster), true);
+    let output = cluster.init(&[("POD_NAME", "demo-controller-0")]);
+    assert_exit(&output, 2, &["[EmptyDiskOtherControllersMissing]", "recover the quorum"]);
+    assert!(!text(&output.stderr).contains("formatEmptyDiskOf"), "{}", text(&output.stderr));
+}
+
+#[test]
+fn new_quorum_is_named_before_the_start() {
+    let output = with_records(&[]).init(POD);
+    let printed = text(&output.stderr);
+    let (before_start, _) = printed.split_once("kraftlet start demo").unwrap();
+    assert!(before_start.contains("give them empty disks again"), "{before_start}");
+}
+
+#[test]
 fn unused_disk_of_a_broker_is_checked_like_an_empty_one() {
     let cluster = LocalCluster::new(&["--mode", "dedicated"]);
     let broker = [("POD_NAME", "demo-broker-0")];
