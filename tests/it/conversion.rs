@@ -356,6 +356,7 @@ fn literal_properties_of_scripts_arrive() {
     check("bash /in/boot.sh", &[("boot.sh", "sed s/@ID@/$ID/ /in/node.tmpl > f"), template]);
     let unused = ("other.properties", "node.id=0\nlog.retention.hours=1\n");
     check("envsubst < /in/node.tmpl > f", &[template, unused]);
+    check("cat /in/admin.properties >> f", &[("admin.properties", "log.retention.hours=-1\n")]);
     let file = ("server.properties", "log.retention.hours=1\n");
     check("cp /in/server.properties f; echo log.retention.hours=-1 >> f", &[file]);
     check("kafka-server-start.sh /in/server.properties --override log.retention.hours=-1", &[file]);
@@ -400,6 +401,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         "if a; then MS=1; else MS=2; fi; echo log.retention.ms=$MS >> f",
         "echo log.retention.ms=1 >> f; echo log.retention.ms=2 >> g",
         "echo log.retention.$UNIT=5 >> f",
+        "MS=86400; MS+=000; echo log.retention.ms=$MS >> f",
+        "MS=1; read MS < g; echo log.retention.ms=$MS >> f",
         "set_property log.retention.ms -1",
         "printf '%s=%s\\n' log.retention.ms -1 >> f",
         "sed -i 's/^log.retention.ms=.*/log.retention.ms=1000/' f",
@@ -410,6 +413,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
     check("echo log.dirs=/var/lib/kafka/data/$ID > f", &[], "log.dirs", "/var/lib/kafka/data/log");
     check("export KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=`cat /n`", &[], "log.flush.interval.messages", "1");
     check("render /in/node.tmpl", &[("node.tmpl", "min.insync.replicas=@ISR@\n")], "min.insync.replicas", "2");
+    let week = [("server.properties", "log.retention.hours=168\n")];
+    check("sed s/hours=168/hours=720/ /in/server.properties > f", &week, "log.retention.hours", "720");
     let of_pods = [
         ("0.properties", "node.id=0\nlog.cleanup.policy=compact"),
         ("1.properties", "node.id=1\nlog.cleanup.policy=delete"),
@@ -436,6 +441,68 @@ fn malformed_or_missing_file_is_refused() {
         convert(&whole, &[]);
     }
     assert_refused(&with_secret(&with_files("cat /away/a.properties", &[]), "away"), &["Secret away may have"]);
+}
+
+#[test]
+fn missing_object_that_kafka_may_read_is_refused() {
+    let without_files = |script: &str| with_files(script, &[]).rsplit_once("---\n").unwrap().0.to_owned();
+    for script in ["kafka-server-start.sh /away/node.conf", "cat /away/* >> node.properties"] {
+        assert_refused(&with_secret(&with_files(script, &[]), "away"), &["Secret away may have"]);
+    }
+    convert(&with_secret(&with_files("cat /away/* > store.pem", &[]), "away"), &[]);
+
+    let unnamed = without_files("true");
+    convert(&unnamed, &[]).assert_notes(&["ConfigMap in is not in the file"]);
+    assert_refused(&replaced(&unnamed, "Path: /in", "Path: /opt/kafka/config/kraft"), &["ConfigMap in may have"]);
+    let own_image = unnamed.replace(IMAGE, "example.com/ours:3.9.1").replace("KAFKA_PROCESS", "KAFKA_CFG_PROCESS");
+    assert_refused(&own_image, &["ConfigMap in may have"]);
+    convert(&replaced(&own_image, "Path: /in", "Path: /jmx"), &[]);
+
+    let variable = format!("{ENV}        - {{name: MORE, valueFrom: {{configMapKeyRef: {{name: more, key: a}}}}}}\n");
+    let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "more"}, "data": {"a": ""}});
+    for script in ["echo \"$MORE\" >> node.properties", "kafka-server-start.sh f --override a.b=c ${MORE}"] {
+        let former = replaced(&with_files(script, &[]), ENV, &variable);
+        assert_refused(&former, &["the variable MORE may have Kafka's properties; add its ConfigMap"]);
+        convert(&format!("{former}---\n{config_map}\n"), &[]);
+    }
+    convert(&replaced(&with_files("printf a.b=%s $MORE >> node.properties", &[]), ENV, &variable), &[]);
+}
+
+#[test]
+fn variable_that_a_loop_may_turn_into_a_retention_is_refused() {
+    for name in ["KAFKA_CFG_LOG_RETENTION_HOURS", "NODE_LOG_RETENTION_HOURS", "RETENTION_HOURS"] {
+        for script in ["env | to-properties > f", "for name in ${!NODE_@}; do add $name; done"] {
+            let former = with_variable(&with_files(script, &[]), name, "-1");
+            assert_refused(&former, &["log.retention.hours is set in a way", "KAFKA_LOG_RETENTION_HOURS"]);
+            convert(&with_variable(&former, "KAFKA_LOG_RETENTION_HOURS", "-1"), &[]);
+        }
+        convert(&with_variable(&with_files("/etc/kafka/docker/run", &[]), name, "-1"), &[]);
+    }
+}
+
+#[test]
+fn value_that_kafka_may_never_have_had_is_named() {
+    let check = |manifests: &str, warning: &str, is_wanted: bool| {
+        let notes = convert(manifests, &[]).notes;
+        let is_found = notes.lines().any(|line| line.starts_with("warning") && line.contains(warning));
+        assert_eq!(is_found, is_wanted, "{notes}");
+    };
+    let exported = |start: &str| with_files(&format!("export KAFKA_LOG_RETENTION_HOURS=1; {start}"), &[]);
+    check(&exported("kafka-server-start.sh f"), "log.retention.hours apply, but", true);
+    check(&exported("/etc/kafka/docker/run"), "log.retention.hours apply, but", false);
+
+    let file = [("server.properties", "log.retention.hours=1\n")];
+    check(&with_files("/etc/kafka/docker/run", &file), "/in/server.properties apply, but", true);
+    check(&with_files("kafka-server-start.sh /in/server.properties", &file), "/in/server.properties apply", false);
+
+    let hidden = changed(&[("mountPath: /var/lib/kafka/data", "mountPath: /var/lib/kafka")]);
+    check(&hidden, "its log directory /var/lib/kafka/data is on no persistent disk", true);
+    check(FORMER, "is on no persistent disk", false);
+
+    convert(FORMER, &[]).assert_notes(&["it gets default.replication.factor=3 and min.insync.replicas=2, where"]);
+    let two_copies = with_variable(FORMER, "KAFKA_DEFAULT_REPLICATION_FACTOR", "2");
+    check(&two_copies, "it gets min.insync.replicas=2", true);
+    check(&with_variable(&two_copies, "KAFKA_MIN_INSYNC_REPLICAS", "1"), "it gets", false);
 }
 
 #[test]
@@ -570,7 +637,7 @@ fn repeated_key_has_its_line_in_the_input() {
 
     let converted = convert(&former, &[]);
 
-    let about_key = Vec::from_iter(converted.notes.lines().filter(|line| line.contains("replicas")));
+    let about_key = Vec::from_iter(converted.notes.lines().filter(|line| line.contains("\"replicas\"")));
     assert!(matches!(about_key[..], [one] if one.contains(&format!("line {line}"))), "{}", converted.notes);
 }
 

@@ -19,10 +19,12 @@ pub(super) struct FormerConfig {
     pub init_scripts: Vec<ContainerScripts>,
     /// The paths of the mounted files that Kafka reads.
     pub files: Vec<PathBuf>,
+    /// Those of them that no command is certain to read.
+    pub guessed_files: Vec<PathBuf>,
     /// With increasing precedence.
     pub statements: Vec<PropertyStatement>,
-    /// A message for each file whose properties cannot be parsed.
-    pub malformed: Vec<String>,
+    /// A message for each file or variable whose properties cannot be read.
+    pub unreadable: Vec<String>,
 }
 
 /// Only a node of Kafka has these keys, and no client or tool.
@@ -51,7 +53,13 @@ impl FormerConfig {
         let scripts = ContainerScripts::read(objects, pod, container, true);
         let all = Vec::from_iter(init_scripts.iter().chain([&scripts]));
 
-        let FileStatements { mut statements, files, malformed } = read_files(&all);
+        let FileStatements { mut statements, files, guessed_files, malformed: mut unreadable } = read_files(&all);
+        for one in &all {
+            let absent = statements::inputs_of_kafka(one).into_iter().filter_map(|text| one.absent_variable(text));
+            unreadable.extend(absent.map(|name| {
+                format!("the variable {name} may have Kafka's properties; add its ConfigMap or Secret to the file")
+            }));
+        }
         let file_keys = Vec::from_iter(statements.iter().map(|line| line.property.name.clone()));
         for one in &init_scripts {
             statements.extend(statements::of_scripts(one, &file_keys, false));
@@ -61,18 +69,18 @@ impl FormerConfig {
 
         let placeholders = Vec::from_iter(all.iter().flat_map(|one| statements::placeholders(one)));
         for line in statements.iter_mut().filter(|one| one.source == StatementSource::Line) {
-            let value = line.property.value.as_deref().unwrap_or_default();
-            line.is_certain &= placeholders.iter().all(|placeholder| !value.contains(placeholder));
+            let text = format!("{}={}", line.property.name, line.property.value.as_deref().unwrap_or_default());
+            line.is_certain &= placeholders.iter().all(|placeholder| !text.contains(placeholder));
         }
 
         statements.extend(scripts.variables.values().filter_map(|variable| of_variable(variable, &scripts)));
-        if text(container, "image").and_then(ImageProfile::of_image).is_none() {
+        if text(container, "image").and_then(ImageProfile::of_image).is_none() || scripts.lists_variables() {
             let is_known =
                 |one: &NamedValue| statements::key_of_variable(&one.name).is_some_and(|key| is_critical(&key));
             statements.extend(possible_variables(&scripts, is_known));
         }
         statements.sort_by_key(|one| one.source);
-        Self { scripts, init_scripts, files, statements, malformed }
+        Self { scripts, init_scripts, files, guessed_files, statements, unreadable }
     }
 
     pub(super) fn is_of_node(&self) -> bool {
@@ -133,6 +141,7 @@ pub(super) fn is_critical(key: &str) -> bool {
 struct FileStatements {
     statements: Vec<PropertyStatement>,
     files: Vec<PathBuf>,
+    guessed_files: Vec<PathBuf>,
     malformed: Vec<String>,
 }
 
@@ -145,7 +154,7 @@ fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
             let pairs = kafka::parse_properties(file.text.as_bytes());
             let keys = pairs.iter().flatten().map(|(key, _)| key.as_str());
             let is_node = is_node_file(file, keys.clone());
-            if !is_node && statements::is_for_other_program(&file.name(), keys) {
+            if !is_node && !keys.clone().any(is_critical) && statements::is_for_other_program(&file.name(), keys) {
                 continue;
             }
             match pairs {
@@ -168,6 +177,7 @@ fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
         if is_candidate || usage > FileUse::Unnamed || may_be_read_in_image {
             found.statements.extend(statements::of_file(file, pairs, scripts, is_used));
             found.files.extend(is_used.then(|| file.path.clone()));
+            found.guessed_files.extend((is_used && usage != FileUse::Certain).then(|| file.path.clone()));
         }
     }
     found
@@ -199,7 +209,9 @@ fn possible_variables(
         let dotted = format!(".{}", variable.name.to_lowercase().replace('_', "."));
         let mut endings = dotted.match_indices('.').filter_map(|(at, _)| dotted.get(at + 1..));
         // `LOG_DIR` is the folder of Kafka's log files.
-        let name = endings.find(|key| is_critical(key) && *key != "log.dir")?.to_owned();
+        let whole = endings.find(|key| is_critical(key) && *key != "log.dir").map(str::to_owned);
+        let short = dotted.split_once(".retention.").map(|(_, unit)| format!("log.retention.{unit}"));
+        let name = whole.or(short.filter(|key| is_critical(key)))?;
         let property = NamedValue { name, ..variable.clone() };
         Some(PropertyStatement { property, source: StatementSource::Line, is_certain: false })
     })

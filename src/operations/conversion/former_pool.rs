@@ -16,7 +16,7 @@ use crate::operations::conversion::file_objects::{CONFIG_MAP, FileObjects, Missi
 use crate::operations::conversion::former_config::FormerConfig;
 use crate::operations::conversion::properties::FormerProperties;
 use crate::operations::conversion::scripts::is_in_key;
-use crate::operations::conversion::statements::is_for_other_program;
+use crate::operations::conversion::statements::{inputs_of_kafka, is_for_other_program};
 
 /// What the flags add to the manifests.
 #[derive(Debug)]
@@ -74,10 +74,9 @@ impl<'a> FormerPool<'a> {
         let properties = FormerProperties::resolve(&config, likely_profile, is_own_image);
 
         let mut unreadable = properties.as_ref().err().cloned().unwrap_or_default();
-        unreadable.extend(config.malformed.iter().cloned());
-        for source in
-            objects.missing_sources(pod, container).iter().filter(|one| has_config(one, &config, likely_profile))
-        {
+        unreadable.extend(config.unreadable.iter().cloned());
+        let missing = objects.missing_sources(pod, container);
+        for source in missing.iter().filter(|one| has_config(one, &config, likely_profile, is_own_image)) {
             let MissingSource { kind, name, .. } = source;
             unreadable.push(format!(
                 "{kind} {name} may have Kafka's properties or start script, and is not in the file; add it, or remove its mount"
@@ -152,7 +151,7 @@ impl<'a> FormerPool<'a> {
 
 /// Whether an object is mounted where Kafka, its entry point or a script finds properties or another script. Most Secrets
 /// have only keystores and passwords.
-fn has_config(source: &MissingSource, config: &FormerConfig, profile: ImageProfile) -> bool {
+fn has_config(source: &MissingSource, config: &FormerConfig, profile: ImageProfile, is_own_image: bool) -> bool {
     let Some(mount) = source.paths.last() else { return false };
     let folders = [Some(profile.config_folder()), profile.mounted_config_folder()];
     let is_config = |path: &Path| {
@@ -164,13 +163,23 @@ fn has_config(source: &MissingSource, config: &FormerConfig, profile: ImageProfi
             ["yaml", "yml", "xml", "jar", "crt", "pem", "conf"].map(OsStr::new).map(Some).contains(&path.extension());
         is_config(path) || (source.kind == CONFIG_MAP && !is_other && !path.to_string_lossy().contains("log4j"))
     };
-    let words = config.init_scripts.iter().chain([&config.scripts]).flat_map(|scripts| scripts.words());
-    let mut named = words
+    let scripts = config.init_scripts.iter().chain([&config.scripts]);
+    let mut named = scripts
+        .clone()
+        .flat_map(|scripts| scripts.words())
         .flat_map(|word| word.split(|char| !is_in_key(char) && char != '/'))
         .map(Path::new)
         .filter(|path| path.starts_with(mount));
 
-    folders.into_iter().flatten().any(|folder| mount == Path::new(folder))
+    let is_for_other = |name: &str| is_for_other_program(name, std::iter::empty());
+    let may_be_read_in_image = is_own_image
+        && !config.scripts.starts_kafka()
+        && !is_for_other(&source.name)
+        && source.paths.iter().all(|path| may_be_config(path) && !is_for_other(&path.to_string_lossy()));
+
+    folders.into_iter().flatten().map(Path::new).any(|folder| mount == folder || *mount == folder.join("kraft"))
+        || may_be_read_in_image
+        || scripts.flat_map(inputs_of_kafka).any(|input| Path::new(input).starts_with(mount))
         || source.paths.iter().any(|path| is_config(path))
         || named.any(may_be_config)
 }

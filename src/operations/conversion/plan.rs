@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::base::{Reason, yaml};
 use crate::inject;
 use crate::inject::{ChangedText, ManifestInputs, Reinjection};
-use crate::kafka::KafkaVersion;
+use crate::kafka::{KafkaVersion, MIN_INSYNC_REPLICAS};
 use crate::kubernetes::{object_name, text};
 use crate::manifest::{InjectionRefusal, ManifestDocument};
 use crate::operations::conversion::changes::{Concern, ConversionReport, ManifestChanges};
@@ -59,6 +59,7 @@ impl Conversion {
 
         let controller_ids = settings::controller_ids(&pools);
         warn_of_other_voters(&mut changes, first, controller_ids.len());
+        name_new_defaults(&mut changes, &pools, first);
         warn_of_other_sets(&mut changes, &all, &pools, first);
         let has_secret = all.iter().copied().chain(&changes.added).any(|one| text(one, "kind") == Some(SECRET));
         add_next_steps(&mut changes.report, has_secret);
@@ -123,6 +124,30 @@ fn add_next_steps(report: &mut ConversionReport, has_secret: bool) {
     report.add(Concern::Records, empty.to_owned());
     let secret = if has_secret { "it contains a Secret, so protect it" } else { "it contains no Secret" };
     report.add(Concern::Summary, format!("keep the output, because each run prints another cluster id; {secret}"));
+}
+
+/// Kafka's default is 1 for both keys, and kraftlet's follows the number of brokers.
+fn name_new_defaults(changes: &mut ManifestChanges, pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
+    const FACTOR: &str = "default.replication.factor";
+    let brokers = pools.iter().filter(|pool| pool.roles.is_broker()).map(FormerPool::replicas);
+    let brokers = brokers.fold(0, u32::saturating_add);
+    let defaults = [(FACTOR, brokers.min(3)), (MIN_INSYNC_REPLICAS, if brokers >= 3 { 2 } else { 1 })];
+    let raised = defaults.iter().filter(|(key, value)| *value > 1 && !first.config.has(key));
+    let raised = Vec::from_iter(raised.map(|(key, value)| format!("{key}={value}"))).join(" and ");
+    if raised.is_empty() {
+        return;
+    }
+
+    let message = format!("it gets {raised}, where Kafka's default is 1");
+    if first.config.literal(FACTOR) == Some("2") {
+        changes.warn(
+            Concern::Clients,
+            first.set,
+            message + "; with two replicas, writes then fail during each restart",
+        );
+    } else {
+        changes.note(first.set, message);
+    }
 }
 
 /// Such as a repeated key.

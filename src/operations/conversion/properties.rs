@@ -41,14 +41,18 @@ impl FormerProperties {
 
         let mut by_key: BTreeMap<&str, Vec<PropertyStatement>> = BTreeMap::new();
         for statement in &config.statements {
+            let mut is_certain = statement.is_certain && has_plausible_value(&statement.property);
             let source = match statement.source {
                 StatementSource::BitnamiVariable if profile == ImageProfile::Bitnami => StatementSource::Variable,
                 StatementSource::BitnamiVariable if is_own_image => StatementSource::Export,
+                StatementSource::BitnamiVariable if config.scripts.lists_variables() => {
+                    is_certain = false;
+                    StatementSource::Line
+                }
                 StatementSource::BitnamiVariable => continue,
                 StatementSource::Export if may_ignore_variables => StatementSource::Line,
                 source => source,
             };
-            let is_certain = statement.is_certain && has_plausible_value(&statement.property);
             let statement_in_pod = PropertyStatement { source, is_certain, ..statement.clone() };
             by_key.entry(&statement.property.name).or_default().push(statement_in_pod);
         }
@@ -65,6 +69,12 @@ impl FormerProperties {
                 causes.push(format!("{key} {problem} in the variable {variable} of Kafka's container"));
             }
         }
+        // Only an entry point makes a property of an exported variable.
+        let exports = config.statements.iter().filter(|one| one.source == StatementSource::Export);
+        let is_alone = |key: &&String| by_key.get(key.as_str()).is_some_and(|all| all.len() == 1);
+        let keys = exports.map(|one| &one.property.name).filter(is_alone);
+        properties.stated.extend(keys.filter(|key| may_ignore_variables && is_critical(key)).cloned());
+
         if causes.is_empty() { Ok(properties) } else { Err(causes) }
     }
 

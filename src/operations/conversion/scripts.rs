@@ -90,7 +90,19 @@ impl ContainerScripts {
 
     /// Whether a script starts Kafka itself, and not through the image's entry point.
     pub(super) fn starts_kafka(&self) -> bool {
-        self.has("kafka-server-start") || self.has("kafka.Kafka")
+        self.words().any(is_start_of_kafka)
+    }
+
+    /// Whether a script goes through all variables, and so may make a property of one that it does not name.
+    pub(super) fn lists_variables(&self) -> bool {
+        ["${!", "$(env", "`env", "printenv", "compgen", "ENVIRON"].iter().any(|part| self.has(part))
+            || self.commands.iter().any(|command| command.words == ["env"])
+    }
+
+    /// The name of the variable that this whole text refers to, if its value is in an object outside the manifests.
+    pub(super) fn absent_variable<'t>(&self, text: &'t str) -> Option<&'t str> {
+        let (name, rest) = reference(text.trim().strip_prefix('$')?)?;
+        (rest == Some("") && self.variables.get(name)?.value.is_none()).then_some(name)
     }
 
     pub(super) fn words(&self) -> impl Iterator<Item = &str> {
@@ -103,6 +115,12 @@ impl ContainerScripts {
                 let value = Some(self.expand(value)).filter(|value| is_literal(value) && !command.is_secret);
                 let is_single = self.literals.get(name).map_or(!command.is_conditional, |known| *known == value);
                 self.literals.insert(name.to_owned(), value.filter(|_| is_single));
+            }
+
+            for word in &command.words {
+                let extended = word.split_once("+=").map(|(name, _)| name);
+                let changed = if command.program() == "read" { Some(word.as_str()) } else { extended };
+                self.literals.extend(changed.map(|name| (name.to_owned(), None)));
             }
 
             let is_tool = |word: &String| ["kafka-storage", "StorageTool"].iter().any(|tool| word.contains(tool));
@@ -154,6 +172,10 @@ pub(super) fn assignments(command: &ShellCommand) -> impl Iterator<Item = (&str,
 /// Whether no shell, template or kubelet replaces a part of the value.
 pub(super) fn is_literal(value: &str) -> bool {
     !value.contains(['$', '`']) && !value.contains("{{")
+}
+
+pub(super) fn is_start_of_kafka(word: &str) -> bool {
+    word.contains("kafka-server-start") || word.contains("kafka.Kafka")
 }
 
 pub(super) fn is_read_by_entry_point(file: &Path) -> bool {

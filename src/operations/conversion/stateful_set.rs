@@ -1,6 +1,7 @@
 //! The changes to the pods of a StatefulSet, and what they lose.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -252,6 +253,18 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
             Concern::Records,
             format!("the variables for {keys} apply, but a script or file may have given Kafka other values"),
         );
+    }
+    // Bitnami's entry point edits this file in place.
+    let is_read = |file: &Path| pool.profile == ImageProfile::Bitnami && file.starts_with(pool.profile.config_folder());
+    for file in config.guessed_files.iter().filter(|file| !is_read(file)) {
+        let file = file.display();
+        warn(Concern::Records, format!("the properties of {file} apply, but Kafka may never have read that file"));
+    }
+    for dir in properties.log_dirs.iter().flat_map(|list| list.split(',')).map(str::trim) {
+        if pool.disks.disk_of(Path::new(dir)).is_none() {
+            let problem = "is on no persistent disk, or a volume of the image hides the disk";
+            warn(Concern::Records, format!("its log directory {dir} {problem}; the new nodes do not use it"));
+        }
     }
     if has_command(pool) {
         warn(Concern::Start, "its start script is not carried over, apart from its literal properties".to_owned());

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::cluster::ImageProfile;
 use crate::operations::conversion::file_objects::{MountedFile, NamedValue};
-use crate::operations::conversion::scripts::{ContainerScripts, assignments, is_in_key, is_key, is_literal};
+use crate::operations::conversion::scripts::{
+    ContainerScripts, assignments, is_in_key, is_key, is_literal, is_start_of_kafka,
+};
 use crate::operations::conversion::shell::ShellCommand;
 use crate::{cluster, kafka};
 
@@ -121,6 +123,22 @@ pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_ka
         }
     }
     statements
+}
+
+/// The arguments of Kafka, and the files and whole lines that go into a file with its properties.
+pub(super) fn inputs_of_kafka(scripts: &ContainerScripts) -> Vec<&str> {
+    let mut inputs = Vec::new();
+    for command in &scripts.commands {
+        let words = command.words.iter().map(String::as_str);
+        inputs.extend(words.clone().skip_while(|word| !is_start_of_kafka(word)).skip(1));
+
+        let target = command.target.as_deref().unwrap_or_default();
+        let is_for_kafka = target.contains(".properties") && !is_for_other_program(target, std::iter::empty());
+        if is_for_kafka && ["cat", "echo", "printf"].contains(&command.program()) {
+            inputs.extend(words.take_while(|word| !word.contains('=')).chain(command.document.lines()));
+        }
+    }
+    inputs
 }
 
 /// The texts that the scripts may replace in a file: the patterns of `sed`, and words such as `__RACK__` beside it.
