@@ -63,6 +63,8 @@ pub(super) fn is_misspelt_for_records(key: &str, effect: &ConfigLineEffect) -> b
         ConfigLineEffect::Misspelt(nearest) => decides_fate_of_records(nearest),
         ConfigLineEffect::Misplaced { instead, .. } => instead.is_some_and(decides_fate_of_records),
         ConfigLineEffect::UnknownLogKey => words_after_subject(key).is_some(),
+        // From a variable for Bitnami's image.
+        ConfigLineEffect::Unknown if key.strip_prefix("cfg.").is_some_and(decides_fate_of_records) => true,
         // A unit may follow. A longer key, such as `topic.retention.max.ms`, may be one of a plug-in.
         ConfigLineEffect::Unknown => words_after_subject(key).is_some_and(|count| count <= 1),
         ConfigLineEffect::Used
@@ -116,7 +118,8 @@ mod tests {
              replication.factor default.topic.replication.factor offset.topic.replication.factor \
              unclean.leader.election flush.ms log.cleaner.delete.retention.hours log.flush.interval.seconds \
              log.message.retention.hours log.segment.retention.hours default.replica.factor \
-             transaction.state.replication.factor transaction.state.log.min.insync.replicas",
+             transaction.state.replication.factor transaction.state.log.min.insync.replicas \
+             cfg.log.retention.hours cfg.unclean.leader.election.enable cfg.offsets.topic.replication.factor",
             true,
         );
         check(

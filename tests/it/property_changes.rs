@@ -123,6 +123,9 @@ async fn only_an_added_misspelt_key_for_records_is_refused() {
     let mut new: Value = serde_json::from_str(&set_with_variable().to_string().replace("HOURS", "DAYS")).unwrap();
     let refusal = update_beside(&objects, "statefulsets", &old, &new).await.unwrap_err();
     assert!(refusal.contains("log.retention.days (env KAFKA_LOG_RETENTION_DAYS)"), "{refusal}");
+    let of_bitnami = serde_json::from_str(&set_with_variable().to_string().replace("KAFKA_LOG", "KAFKA_CFG_LOG"));
+    let refusal = update_beside(&objects, "statefulsets", &old, &of_bitnami.unwrap()).await.unwrap_err();
+    assert!(refusal.contains("(env KAFKA_CFG_LOG_RETENTION_HOURS)"), "{refusal}");
     update_beside(&objects, "statefulsets", &new, &new).await.unwrap();
     new["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("PropertiesUnused");
     update_beside(&objects, "statefulsets", &old, &new).await.unwrap();

@@ -181,6 +181,19 @@ fn misspelt_key_stops_only_a_new_cluster() {
 }
 
 #[test]
+fn variable_for_bitnami_is_misspelt_in_another_image() {
+    const VARIABLE: &str = "KAFKA_CFG_LOG_RETENTION_HOURS";
+    let environment = [POD_VARIABLE, (VARIABLE, "-1")];
+    let cluster = single_node();
+    assert_exit(&cluster.init(&environment), 64, &[VARIABLE, "[PropertiesUnused]"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE, ("KAFKA_LOG_RETENTION_HOURS", "-1")]), 0, &[]);
+
+    let used = used_node();
+    used.edit("kind: KafkaCluster", "kind: KafkaCluster\nstrictProperties: true");
+    assert_exit(&used.init(&environment), 0, &[]);
+}
+
+#[test]
 fn controller_forms_no_cluster_for_misspelt_brokers() {
     let cluster = LocalCluster::new(&["--mode", "dedicated"]);
     set_properties(&cluster, "broker: {log.retention.days: 90}");

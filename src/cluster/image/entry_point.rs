@@ -13,6 +13,7 @@ use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::record_keys::decides_fate_of_records;
 use crate::kubernetes::text;
 
 /// What the image uses a variable for.
@@ -97,6 +98,7 @@ pub fn properties_from_variables(
                 match property_keys::key_rejection(&key) {
                     Some(problem) => findings.push(format!("{variable}: {problem}")),
                     None if purpose == VariablePurpose::Property => {
+                        let key = if has_foreign_prefix(variable, profile) { format!("cfg.{key}") } else { key };
                         lines.push(PropertyLine::new(key, value, PropertyOrigin::Environment(variable.clone())));
                     }
                     None => {}
@@ -210,7 +212,11 @@ fn purpose(variable: &str, value: &str, profile: ImageProfile) -> VariablePurpos
         _ if variable.starts_with("CONFLUENT_") && !variable.ends_with("_VERSION") => VariablePurpose::EntryPoint,
         (_, ImageProfile::Bitnami) if is_in(BITNAMI) => VariablePurpose::EntryPoint,
         _ if is_in(EVERY_IMAGE) => VariablePurpose::EntryPoint,
-        _ if variable.starts_with("KAFKA_CFG_") && profile != ImageProfile::Bitnami => VariablePurpose::EntryPoint,
+        _ if has_foreign_prefix(variable, profile) => match property_key(variable, profile, &[]) {
+            // It keeps the prefix, and so counts as a misspelt key.
+            Some(key) if decides_fate_of_records(&key) => VariablePurpose::Property,
+            Some(_) | None => VariablePurpose::EntryPoint,
+        },
         // `KAFKA__` would set the property ".".
         _ if name.is_some_and(|name| name.trim_start_matches("CFG_").trim_matches('_').is_empty()) => {
             VariablePurpose::EntryPoint
@@ -218,6 +224,11 @@ fn purpose(variable: &str, value: &str, profile: ImageProfile) -> VariablePurpos
         _ if name.is_some() => VariablePurpose::Property,
         _ => VariablePurpose::Other,
     }
+}
+
+/// Only Bitnami's image removes this prefix.
+fn has_foreign_prefix(variable: &str, profile: ImageProfile) -> bool {
+    variable.starts_with("KAFKA_CFG_") && profile != ImageProfile::Bitnami
 }
 
 /// `_` is a dot, `__` an underscore, `___` a hyphen (KafkaDockerWrapper; Confluent's common-docker, ub.go).
@@ -311,7 +322,8 @@ mod tests {
         check(ImageProfile::Bitnami, &[bitnami], Ok(&scram));
         let retention = [("KAFKA_CFG_LOG_RETENTION_HOURS", "9")];
         check(ImageProfile::Bitnami, &retention, Ok(&["log.retention.hours=9"]));
-        check(ImageProfile::Apache, &retention, Ok(&[]));
+        check(ImageProfile::Apache, &retention, Ok(&["cfg.log.retention.hours=9"]));
+        check(ImageProfile::Apache, &[("KAFKA_CFG_NUM_IO_THREADS", "9")], Ok(&[]));
     }
 
     #[test]
