@@ -50,7 +50,6 @@
 //! | foundations | content |
 //! |---|---|
 //! | [`base`] | errors, findings and reasons, safe text, YAML, changes to files that survive a crash, TCP and HTTP |
-//! | [`deprecated`] | the spellings of earlier releases that still work |
 //! | [`pki`] | keys, certificates, chains, keystores and truststores |
 //! | [`kafka`] | Kafka's versions, file formats and protocol |
 //! | [`kubernetes`] | the client for the API server, the identity of a pod, and kraftlet's annotations |
@@ -231,7 +230,6 @@
 
 // Foundations
 pub mod base;
-pub mod deprecated;
 pub mod pki;
 pub mod kafka;
 pub mod kubernetes;

@@ -52,7 +52,7 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
       - uses: actions/checkout@v7.0.1
         with:
-          # The cases of upgrades build the earlier releases from their commits.
+          # The case of the upgrade builds the last release from its commit.
           fetch-depth: 0
       - run: rustup toolchain install
       - uses: mamba-org/setup-micromamba@v2

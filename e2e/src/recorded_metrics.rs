@@ -34,7 +34,7 @@ struct RecordedScrape {
 #[derive(Debug)]
 pub struct RecordedMetrics(Vec<RecordedScrape>);
 
-pub const RULES_FILE: &str = "manifests/monitoring/alerts.yaml";
+const RULES_FILE: &str = "manifests/monitoring/alerts.yaml";
 
 /// The interval of the replayed scrapes and of the evaluations.
 const STEP_S: usize = 15;

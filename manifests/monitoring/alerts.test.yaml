@@ -995,7 +995,7 @@ tests:
 - name: the certificate of the webhook is not renewed
   interval: 1m
   input_series:
-  - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a"}', values: "174600x60"}
+  - {series: 'kraftlet_webhook_certificate_warning_timestamp_seconds{job="kraftlet-system", component="webhook", pod="webhook-a"}', values: "1800x60"}
   - {series: 'kraftlet_webhook_certificate_not_after_timestamp_seconds{pod="renewed-daily"}', values: "86400x60"}
   - {series: 'kraftlet_webhook_certificate_warning_timestamp_seconds{pod="renewed-daily"}', values: "79300x60"}
   alert_rule_test:

@@ -33,7 +33,7 @@ use crate::health::{
 };
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
-use crate::quorum::{PeerShutdownPhase, REMEDIES, StopDecision};
+use crate::quorum::{REMEDIES, StopDecision};
 use crate::state::{LogEnds, MAX_LOG_ENDS_BYTES, RevocationList};
 
 /// The words in a refusal of the webhook by which `doctor` sees that it does not reach an agent. The reason of the refusal
@@ -81,7 +81,7 @@ struct AgentRequest<'a> {
 /// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
 const MAX_REMOVAL_BYTES: usize = 4096;
 
-/// About ten messages, each also under its deprecated key, and the brokers of a rack.
+/// About ten messages, which an agent of 0.8.0 writes twice, and the brokers of a rack.
 const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
 
 /// An agent needs 3 s to find a follower that copies nothing, and 13 s for a single partition.
@@ -92,19 +92,9 @@ const PENDING_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PEER_BYTES: usize = 2 * MAX_STOP_REPORT_BYTES;
 
 impl AgentError {
-    /// Whether the response to the TLS handshake was not TLS. A wrong certificate is another error.
-    fn is_from_port_without_tls(&self) -> bool {
-        matches!(self.tls_error(), Some(rustls::Error::InvalidMessage(_)))
-    }
-
     pub fn tls_error(&self) -> Option<&rustls::Error> {
         let Self::NotAuthenticated { source, .. } = self else { return None };
         source.get_ref()?.downcast_ref()
-    }
-
-    /// Whether the agent does not have the path, as one of an earlier release.
-    pub fn is_unknown_path(&self) -> bool {
-        matches!(self, Self::Refused { status, .. } if *status == StatusCode::NOT_FOUND.as_u16())
     }
 }
 
@@ -166,24 +156,9 @@ pub async fn fetch_status(target: &AgentTarget, deadline: Instant) -> Result<Sna
 }
 
 /// Reads from the read port of another agent what matters before a stop.
-///
-/// An agent of 3f19185 has no TLS. Its response is not authenticated, so only an announced stop is taken from it: that
-/// makes this node wait, and permits nothing.
 pub async fn fetch_peer_status(target: &AgentTarget, deadline: Instant) -> Result<PeerStatus, AgentError> {
-    let request = || AgentRequest { prefers_minimal: true, ..AgentRequest::get("/v1/status") };
-    let error = match fetch(target, request(), health::parse_peer_status, deadline).await {
-        Err(error) if error.is_from_port_without_tls() => error,
-        result => return result,
-    };
-    let AgentTarget::Peer { address, next_port, .. } = target.clone() else { return Err(error) };
-
-    let without_tls = AgentTarget::Peer { address, next_port, tls: None };
-    match fetch(&without_tls, request(), health::parse_peer_status, deadline).await {
-        Ok(PeerStatus { shutdown, .. }) if shutdown != PeerShutdownPhase::NotAnnounced => {
-            Ok(PeerStatus::of_shutdown(shutdown))
-        }
-        _ => Err(error),
-    }
+    let request = AgentRequest { prefers_minimal: true, ..AgentRequest::get("/v1/status") };
+    fetch(target, request, health::parse_peer_status, deadline).await
 }
 
 /// Reads from the read port of an agent whether its cluster has formed.
@@ -218,8 +193,7 @@ pub async fn check_liveness(target: &AgentTarget, deadline: Instant) -> Result<(
     }
 }
 
-/// As [`fetch_stop_report`], but asks again for some seconds while the agent is still checking its peers. Agents before
-/// 0.7.0 ignore `wait`.
+/// As [`fetch_stop_report`], but asks again for some seconds while the agent is still checking its peers.
 pub async fn wait_for_stop_report(
     target: &AgentTarget,
     wait: Duration,
@@ -349,10 +323,6 @@ pub async fn ask_for_recovery<Answer: DeserializeOwned>(
         serde_json::from_slice(&body).map_err(|error| not_an_agent(target, error))
     };
     response.await.map_err(|error| {
-        if error.is_unknown_path() {
-            let message = "its agent is too old for a recovery, and its init would start Kafka on the old metadata log";
-            return ReportedError::new(Reason::RecoveryUnsupported, message).with_source(&error);
-        }
         // Pods are restarted during a recovery, so a connection may end in the middle of a response.
         let is_retryable = error.is_retryable() || matches!(error, AgentError::NotAnAgent { .. });
         ReportedError::new(error.reason(), error_chain(&error)).retryable_if(is_retryable)

@@ -9,8 +9,9 @@
 //! - `Host` must be one of the [`HostNames`]. The read port checks this too, so that no website can read the status.
 //!
 //! The preStop hook calls the orders port, because other pods can reach the read port. They may neither let the kubelet
-//! stop Kafka, nor announce a shutdown, for which other nodes wait. The deprecated hook at the read port only waits.
+//! stop Kafka, nor announce a shutdown, for which other nodes wait.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ use hyper::{HeaderMap, Method, StatusCode, header};
 
 use crate::agent_api::orders::{OrderKind, SCALE_DOWN_PATH};
 use crate::base::Reason;
+use crate::base::network::query_value;
 use crate::cluster::parse_duration;
-use crate::deprecated::PRESTOP_HEADER_VALUE;
 use crate::health::Probe;
 use crate::quorum::MAX_OBSERVATION_AGE;
 
@@ -36,8 +37,6 @@ pub(crate) enum HttpRoute {
     Probe(Probe),
     /// Waits until this node can be stopped safely.
     Prestop,
-    /// The same wait, without an announcement of the stop.
-    DeprecatedPrestop,
     Page,
     Status,
     /// The part of the status that another agent needs before a stop.
@@ -87,14 +86,12 @@ pub(crate) enum RouteRefusal {
         "requests from a browser are refused; want no Origin header, and the header {ORDER_HEADER}: {ORDER_HEADER_VALUE}"
     )]
     FromBrowser,
-    #[error("the request is not that of a preStop hook; want the header {ORDER_HEADER}: {PRESTOP_HEADER_VALUE}")]
-    HookHeaderMissing,
 }
 
 pub const ORDER_HEADER: &str = "x-kraftlet";
 pub const ORDER_HEADER_VALUE: &str = "order";
 
-/// RFC 7240. An agent of an earlier release ignores the header, and responds with its whole status.
+/// RFC 7240.
 pub(crate) const PREFER_HEADER: &str = "prefer";
 pub(crate) const PREFER_MINIMAL: &str = "return=minimal";
 
@@ -137,7 +134,7 @@ impl RouteRefusal {
             Self::NotFound => (StatusCode::NOT_FOUND, Reason::PathNotFound),
             Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, Reason::MethodNotAllowed),
             Self::UnknownHost => (StatusCode::MISDIRECTED_REQUEST, Reason::HostHeaderNotAllowed),
-            Self::FromBrowser | Self::HookHeaderMissing => (StatusCode::FORBIDDEN, Reason::BrowserRequestRejected),
+            Self::FromBrowser => (StatusCode::FORBIDDEN, Reason::BrowserRequestRejected),
         }
     }
 }
@@ -167,12 +164,6 @@ pub(crate) fn route(
             Some(path) => ("POST", HttpRoute::Order(path)),
             None => ("GET", HttpRoute::OrderStatus(order_number(path).ok_or(RouteRefusal::NotFound)?)),
         },
-        (AgentPort::Read, PRESTOP_PATH) if method == Method::GET => {
-            if headers.get(ORDER_HEADER).is_none_or(|found| found != PRESTOP_HEADER_VALUE) {
-                return Err(RouteRefusal::HookHeaderMissing);
-            }
-            ("GET", HttpRoute::DeprecatedPrestop)
-        }
         (AgentPort::Read, "/") => ("GET", HttpRoute::Page),
         (AgentPort::Read, "/v1/status") if headers.get(PREFER_HEADER).is_some_and(|found| found == PREFER_MINIMAL) => {
             ("GET", HttpRoute::PeerStatus)
@@ -191,21 +182,20 @@ pub(crate) fn route(
 
 /// Whether a probe lists passed checks too: `?verbose`, as for the Kubernetes API server.
 pub(crate) fn is_verbose(query: Option<&str>) -> bool {
-    let names = query.into_iter().flat_map(|query| query.split('&'));
-    names.filter_map(|part| part.split('=').next()).any(|name| name == "verbose")
+    query_value(query, "verbose").is_some()
 }
 
 /// The value of `?node=`, which makes `/v1/safe-to-remove` report on another node.
-pub(crate) fn other_node(query: Option<&str>) -> Option<&str> {
-    query?.split('&').find_map(|part| part.strip_prefix("node="))
+pub(crate) fn other_node(query: Option<&str>) -> Option<Cow<'_, str>> {
+    query_value(query, "node")
 }
 
 /// The value of `?wait=`: how long `/v1/safe-to-stop` may take to reach a verdict.
 pub(crate) fn verdict_wait(query: Option<&str>) -> Result<Duration, String> {
-    let Some(text) = query.unwrap_or_default().split('&').find_map(|part| part.strip_prefix("wait=")) else {
+    let Some(text) = query_value(query, "wait") else {
         return Ok(Duration::ZERO);
     };
-    let wait = parse_duration(text).filter(|wait| *wait <= MAX_OBSERVATION_AGE && !text.starts_with('-'));
+    let wait = parse_duration(&text).filter(|wait| *wait <= MAX_OBSERVATION_AGE && !text.starts_with('-'));
     wait.ok_or_else(|| format!("wait is invalid; want a duration such as 5s, up to {}s", MAX_OBSERVATION_AGE.as_secs()))
 }
 
@@ -270,7 +260,7 @@ mod tests {
             (Method::POST, REVOKE_PATH, Err(RouteRefusal::NotFound)),
             (Method::GET, "/v1/orders/1", Err(RouteRefusal::NotFound)),
             (Method::POST, PRESTOP_PATH, Err(RouteRefusal::NotFound)),
-            (Method::GET, PRESTOP_PATH, Err(RouteRefusal::HookHeaderMissing)),
+            (Method::GET, PRESTOP_PATH, Err(RouteRefusal::NotFound)),
             (Method::GET, "/livez/", Err(RouteRefusal::NotFound)),
             (Method::GET, "/../livez", Err(RouteRefusal::NotFound)),
             (Method::GET, "", Err(RouteRefusal::NotFound)),
@@ -299,6 +289,13 @@ mod tests {
         ] {
             assert_eq!(is_verbose(query), want, "{query:?}");
         }
+    }
+
+    #[test]
+    fn values_of_a_query_are_decoded() {
+        assert_eq!(verdict_wait(Some("a=b&wait=%35s")), Ok(Duration::from_secs(5)));
+        assert!(verdict_wait(Some("wait=%2D5s")).is_err());
+        assert_eq!(other_node(Some("xnode=1&node=%37")).as_deref(), Some("7"));
     }
 
     #[test]

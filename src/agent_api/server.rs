@@ -29,7 +29,7 @@ use crate::agent_api::orders::{AcceptedOrder, OrderAcceptedBody, OrderKind, Scal
 use crate::agent_api::recovery::{RecoveryCall, recovery_response};
 use crate::agent_api::routes::{AgentPort, HostNames, HttpRoute, RouteRefusal};
 use crate::agent_api::verdict_log::log_stop_verdict;
-use crate::agent_api::verdict_wait::{PeerCheckRequest, check_peers, keep_checking_peers};
+use crate::agent_api::verdict_wait::{PeerCheckRequest, check_peers};
 use crate::agent_api::waiting_callers::WaitingCallers;
 use crate::agent_api::{page, routes};
 use crate::base::network::{
@@ -92,8 +92,6 @@ struct AgentServerState {
     /// The start time of the agent in milliseconds, so that numbers are unique across restarts.
     first_order: u64,
     next_order: AtomicU64,
-    /// The callers of the deprecated preStop route.
-    waiting_hooks: WaitingCallers,
     waiting_verdicts: WaitingCallers,
 }
 
@@ -120,7 +118,6 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
         probe_durations: health::probe_durations(),
         first_order,
         next_order,
-        waiting_hooks: WaitingCallers::default(),
         waiting_verdicts: WaitingCallers::default(),
     };
     let server = Arc::new(server);
@@ -172,12 +169,11 @@ async fn route_response(
     match routes::route(port, host_names, &head.method, head.uri.path(), &head.headers) {
         Ok(HttpRoute::Probe(Probe::SafeToStop)) => verdict_response(&server, source, head.uri.query()).await,
         Ok(HttpRoute::Probe(Probe::SafeToRemove)) => match routes::other_node(head.uri.query()) {
-            Some(node_id) => other_removal_response(&snapshots.borrow(), node_id),
+            Some(node_id) => other_removal_response(&snapshots.borrow(), &node_id),
             None => probe_response(&server, source, Probe::SafeToRemove, false),
         },
         Ok(HttpRoute::Probe(probe)) => probe_response(&server, source, probe, routes::is_verbose(head.uri.query())),
         Ok(HttpRoute::Prestop) => prestop_response(&server.context).await,
-        Ok(HttpRoute::DeprecatedPrestop) => deprecated_prestop_response(&server, source).await,
         Ok(HttpRoute::Order(path)) => accept_order(&server, OrderKind::parse(path, &body)),
         Ok(HttpRoute::Clients) => access_response(&server.context, AccessQuery::Clients).await,
         Ok(HttpRoute::Revocations) => access_response(&server.context, AccessQuery::Revocations).await,
@@ -188,7 +184,7 @@ async fn route_response(
         Ok(HttpRoute::ScaleDown) => scale_down_response(port, &server, source, &body),
         Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, body).await,
         Ok(HttpRoute::Page) => page_response(&snapshot_for(&server, source)),
-        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &health::status_to_json(&snapshot_for(&server, source))),
+        Ok(HttpRoute::Status) => json_response(StatusCode::OK, &*snapshot_for(&server, source)),
         Ok(HttpRoute::PeerStatus) => {
             response(StatusCode::OK, "application/json", health::render_peer_status(&snapshots.borrow()))
         }
@@ -323,26 +319,9 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, source: IpAdd
 async fn prestop_response(context: &AgentServerContext) -> HttpResponse {
     let before = context.snapshots.borrow().stop.as_ref().and_then(|stop| stop.released_at);
     context.prestop_calls.notify_one();
-    wait_for_stop(context, |stop| health::is_released(stop, before)).await
-}
 
-/// Responds when nothing blocks a stop. Every pod can call this, so it announces nothing, and few callers may wait.
-async fn deprecated_prestop_response(server: &AgentServerState, source: IpAddr) -> HttpResponse {
-    let Some(_place) = server.waiting_hooks.admit(source) else {
-        let message = "too many callers wait for the stop of this node; try again later";
-        return refusal_response(StatusCode::SERVICE_UNAVAILABLE, Reason::RequestLimitExceeded, message);
-    };
-    let called_at = server.context.snapshots.borrow().clock_step.to_wall(steady_now());
-    check_peers(&server.context.peer_checks, Duration::ZERO).await;
-    tokio::select! {
-        response = wait_for_stop(&server.context, |stop| health::is_unblocked(stop, called_at)) => response,
-        never = keep_checking_peers(&server.context.peer_checks) => match never {},
-    }
-}
-
-async fn wait_for_stop(context: &AgentServerContext, may_stop: impl Fn(Option<&StopDecision>) -> bool) -> HttpResponse {
     let mut snapshots = context.snapshots.clone();
-    let is_over = |snapshot: &Arc<Snapshot>| may_stop(snapshot.stop.as_ref());
+    let is_over = |snapshot: &Arc<Snapshot>| health::is_released(snapshot.stop.as_ref(), before);
     let waited = match timeout(context.max_prestop_wait, snapshots.wait_for(is_over)).await {
         Ok(Ok(_)) => PrestopWait::Released,
         Ok(Err(_)) => PrestopWait::AgentShutdown,
@@ -400,7 +379,7 @@ fn accept_order(server: &AgentServerState, order: Result<OrderKind, String>) -> 
 fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse {
     let snapshot = server.context.snapshots.borrow();
     if let Some(order) = snapshot.orders.iter().find(|order| order.number == number) {
-        return json_response(StatusCode::OK, &health::order_to_json(order));
+        return json_response(StatusCode::OK, order);
     }
     let is_issued = (server.first_order..server.next_order.load(Ordering::Relaxed)).contains(&number);
     let is_dropped = snapshot.orders.iter().any(|order| order.number > number);
@@ -415,7 +394,7 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
         reason: Reason::OrderAccepted.into(),
         message: BoundedText::new("the order is queued and has not started yet"),
     };
-    json_response(StatusCode::OK, &health::order_to_json(&order))
+    json_response(StatusCode::OK, &order)
 }
 
 /// The resident memory of this process, from procfs, which needs no disk access.

@@ -2,11 +2,10 @@
 //!
 //! This file does I/O.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::base::{SteadyTime, steady_now};
 
@@ -30,12 +29,8 @@ pub enum RoundOutcome {
 /// requests cost the other nodes.
 pub const MAX_ROUND_AGE: Duration = Duration::from_millis(500);
 
-/// A round takes a second if a peer has failed, and may have to wait for half of another. The webhook of 0.2.0 waits 2 s
-/// for a verdict.
+/// A round takes a second if a peer has failed, and may have to wait for half of another.
 const FIRST_ROUND_TIMEOUT: Duration = Duration::from_millis(1800);
-
-/// As often as the peer loop queries all peers after an announcement.
-const HOOK_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Requests rounds until one decides, or `wait` is over. Returns whether the snapshot has the result of one of them.
 pub(super) async fn check_peers(peer_loop: &mpsc::Sender<PeerCheckRequest>, wait: Duration) -> bool {
@@ -52,14 +47,6 @@ pub(super) async fn check_peers(peer_loop: &mpsc::Sender<PeerCheckRequest>, wait
         outcome = next;
     }
     true
-}
-
-/// For a hook that announces nothing. Without requests, the peer loop judges only a few peers, and lets the check of progress expire.
-pub(super) async fn keep_checking_peers(peer_loop: &mpsc::Sender<PeerCheckRequest>) -> Infallible {
-    loop {
-        sleep(HOOK_ROUND_INTERVAL).await;
-        check_peers(peer_loop, Duration::ZERO).await;
-    }
 }
 
 async fn request_round(peer_loop: &mpsc::Sender<PeerCheckRequest>, deadline: Instant) -> Option<RoundOutcome> {

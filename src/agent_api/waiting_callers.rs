@@ -16,10 +16,10 @@ pub(crate) struct WaitingCaller<'a> {
     source: IpAddr,
 }
 
-/// A quarter of the port's connections, for hooks and for verdicts each. The rest stays free for probes, metrics and peers.
+/// A quarter of the port's connections. The rest stays free for probes, metrics and peers.
 pub(crate) const MAX_WAITING: usize = 16;
 
-/// A kubelet calls once, and again if it restarts. No single pod can take the kubelet's place.
+/// So that no single pod can take the place of the webhook.
 pub const MAX_WAITING_PER_SOURCE: usize = 2;
 
 impl WaitingCallers {

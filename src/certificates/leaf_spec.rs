@@ -102,7 +102,7 @@ impl LeafSpec {
     }
 
     /// What to request if the issuer refuses a certificate with only external names. The policies of issuers and
-    /// approvers may require the nodes' common name, which earlier releases put into every request.
+    /// approvers may require the nodes' common name.
     pub(crate) fn with_internal_names(&self) -> Option<Self> {
         let usual = self.with_internal_names.as_deref()?.clone();
         Some(Self { further_anchors: self.further_anchors.clone(), ..usual })

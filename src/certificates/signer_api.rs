@@ -11,10 +11,10 @@ pub const TOKEN_AUDIENCE: &str = "kraftlet-signer";
 pub const SIGN_PATH: &str = "/v1/sign";
 
 /// A node adds this to the query if its cluster has run. The signer then refuses to give that cluster a new CA.
-pub const EXISTING_CA_QUERY: &str = "ca=existing";
+pub const EXISTING_CA_QUERY: (&str, &str) = ("ca", "existing");
 
 /// A node adds this with the last [`SignerApiResponse::ca_revision`] that it has got.
-pub const CA_REVISION_QUERY: &str = "ca-revision=";
+pub const CA_REVISION_QUERY: &str = "ca-revision";
 
 /// The path that returns only the trust anchors.
 pub const TRUST_PATH: &str = "/v1/trust";
@@ -58,7 +58,7 @@ pub struct ClientAccess {
     pub common_name: String,
     /// The subject of the CA that issues it.
     pub issuer: String,
-    /// PEM: that CA, because its successor may have the same subject. Empty from a signer before 0.5.0.
+    /// PEM: that CA, because its successor may have the same subject.
     #[serde(default)]
     pub issuer_certificate: String,
     pub bootstrap_servers: Vec<String>,

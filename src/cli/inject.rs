@@ -12,7 +12,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, Severity, TextEncoding, decode_text, disk, yaml};
+use crate::base::{HasReason, Reason, Severity, decode_text, disk, yaml};
 use crate::inject::{InjectionConfig, ManifestFileResult, ManifestInputs, Reinjection};
 use crate::program::{CommandError, Exit, print_note};
 use crate::{inject, node, pki};
@@ -159,18 +159,7 @@ pub(super) fn read(file: &Path) -> Result<String, CommandError> {
         let exit = if error.kind() == io::ErrorKind::NotFound { Exit::Usage } else { Exit::ActionRequired };
         unreadable(exit, &error)
     })?;
-    match decode_text(&bytes) {
-        Ok(text) => Ok(text.into_owned()),
-        // kubectl reads such a file too. Mostly it is in Latin-1, and the bytes are in a comment.
-        Err(error) if error.encoding == TextEncoding::Utf8 => {
-            print_note(
-                Severity::Warning
-                    .label(format_args!("{}: {error}; invalid bytes are replaced by U+FFFD", file.display())),
-            );
-            Ok(String::from_utf8_lossy(&bytes).into_owned())
-        }
-        Err(error) => Err(unreadable(Exit::ActionRequired, &error)),
-    }
+    decode_text(&bytes).map(String::from).map_err(|error| unreadable(Exit::ActionRequired, &error))
 }
 
 /// A longer file is an error. Without its end, some manifests would be missing in the output.

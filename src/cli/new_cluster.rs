@@ -327,10 +327,8 @@ impl NewClusterArgs {
 
     fn check_flags_have_effect(&self, source: Option<NewClusterSource>) -> Result<(), CommandError> {
         if self.controllers != DEFAULT_CONTROLLERS && self.mode == NewClusterMode::Combined {
-            print_note(
-                Severity::Warning
-                    .label("--controllers has no effect if each node is a controller; want --mode dedicated"),
-            );
+            let message = "--controllers has no effect if each node is a controller; want --mode dedicated";
+            return Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message));
         }
         if self.controller_storage.is_some() && self.mode == NewClusterMode::Combined {
             let message = "--controller-storage has no effect if each node is a broker; want --mode dedicated";

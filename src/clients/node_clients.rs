@@ -17,7 +17,7 @@ use crate::pki::Fingerprint;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeClients {
-    /// When the list was written, by the node's clock. An agent of 0.2.0 does not pass it on.
+    /// When the list was written, by the node's clock.
     #[serde(default, rename = "at", with = "json_format")]
     pub listed_at: Option<SystemTime>,
     /// The start of Kafka, or a later time if the engine has dropped entries.

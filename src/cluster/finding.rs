@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::base::yaml::{TextPosition, YamlNode, YamlValue};
-use crate::base::{ErrorClass, HasReason, Reason, decode_text};
+use crate::base::{ErrorClass, HasReason, Reason};
 use crate::cluster::property_keys::is_secret;
 use crate::cluster::typography;
 
@@ -61,10 +61,9 @@ impl EntryFindings {
 
 impl SettingsError {
     /// Sorts the findings by position and removes duplicates. It adds causes that a reader of the line would not see.
-    pub fn new(file: &str, bytes: &[u8], mut findings: Vec<SettingsFinding>) -> Self {
+    pub fn new(file: &str, text: &str, mut findings: Vec<SettingsFinding>) -> Self {
         findings.sort_by(|a, b| (a.position, &a.message).cmp(&(b.position, &b.message)));
         findings.dedup();
-        let text = decode_text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes)).into_owned();
         let lines: Vec<&str> = text.lines().take(findings.last().map_or(0, |last| last.position.line)).collect();
         for finding in findings.iter_mut().take(MAX_SHOWN) {
             // The parser may notice a malformed key only in the next line.
@@ -75,7 +74,7 @@ impl SettingsError {
                 finding.message.push_str(&format!("; line {number} has {cause}"));
             }
         }
-        Self { file: file.to_owned(), text, findings }
+        Self { file: file.to_owned(), text: text.to_owned(), findings }
     }
 
     /// The first findings with their positions, without the text of their lines.
@@ -193,7 +192,7 @@ mod tests {
 
     #[test]
     fn findings_are_shown_with_their_lines() {
-        let text = b"name: kafka\nreplcas: 3\n";
+        let text = "name: kafka\nreplcas: 3\n";
         let findings = vec![
             SettingsFinding::new(TextPosition::new(2, 1), "unknown key `replcas`; want `replicas`"),
             SettingsFinding::new(TextPosition::new(1, 7), "too short"),
@@ -209,7 +208,7 @@ mod tests {
     #[test]
     fn only_the_first_findings_are_printed() {
         let findings = (1..=100).map(|line| SettingsFinding::new(TextPosition::new(line, 1), "no")).collect();
-        let shown = SettingsError::new("f", b"", findings).to_string();
+        let shown = SettingsError::new("f", "", findings).to_string();
         assert!(shown.ends_with("f:20:1: no\nf: 80 more like these"), "{shown}");
     }
 }

@@ -31,7 +31,7 @@ pub struct WantedValue {
     pub line: LiveValue,
     /// In the file that Kafka was started with.
     pub of_file: LiveValue,
-    /// Otherwise the agent only withdraws what 0.5.0 has set.
+    /// Otherwise the agent only withdraws the values that an agent has stored in Kafka.
     pub is_live: bool,
     /// Whether the value comes from a changed line or from a restart of the pod, and not from a removal. Only then may it
     /// shorten a retention.
@@ -76,7 +76,7 @@ const LIVE_KEYS: [&str; 22] = [
     "min.insync.replicas",
 ];
 
-/// The agents of 0.5.0 set all dynamic keys but these.
+/// Kafka's metadata may still have a value from an agent for every dynamic key but these.
 const NEVER_SET: [&str; 5] = [
     "config.providers",
     "metric.reporters",
@@ -171,7 +171,7 @@ pub fn keys_without_restart(version: KafkaVersion) -> impl Iterator<Item = Strin
     live_keys(version).iter().copied().flat_map(keys_in_all_units)
 }
 
-/// The same on all nodes whose settings have the same dynamic keys, also with agents of 0.5.0.
+/// The same on all nodes whose settings have the same dynamic keys. Agents of two releases compare it.
 pub fn live_revision(cluster: &Cluster) -> Fingerprint {
     let keys = Vec::from_iter(keys_of_agents(cluster.kafka_version).flat_map(keys_in_all_units));
     let mut lines = Vec::new();

@@ -10,6 +10,7 @@ mod listener_settings;
 mod client_settings;
 mod settings;
 mod schema_check;
+mod migration;
 mod pool;
 mod settings_text;
 mod listener;
@@ -92,7 +93,7 @@ pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings};
-pub use parse::{max_memory_bytes, parse_settings, settings_schema};
+pub use parse::{max_memory_bytes, parse_known_settings, parse_settings, settings_schema};
 pub use password_references::{
     has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, placeholders_of_other_roles,
     referenced_passwords,
@@ -129,8 +130,7 @@ pub use settings_tree::parse_settings_tree;
 pub(crate) use source::SIGNER_ADDRESS;
 pub use source::{ConfiguredSource, Issuer, SIGNER_NAME, mounted_folder};
 pub use ssl_engine::{
-    BUILT_IN_JAR, ENGINE_CLASS, REPORT_FOLDER, deprecated_jar_path, is_engine_configured, jar_path, report_folder,
-    report_path,
+    BUILT_IN_JAR, ENGINE_CLASS, REPORT_FOLDER, is_engine_configured, jar_path, report_folder, report_path,
 };
 pub use template::{Template, TemplateError, TemplateVariable};
 pub use token_rules::JWKS_KEY;

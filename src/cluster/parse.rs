@@ -3,41 +3,63 @@
 use schemars::schema_for;
 use serde_json::Value as Json;
 
-use crate::base::decode_text;
-use crate::base::yaml::TextPosition;
+use crate::base::yaml::{TextPosition, YamlNode, YamlValue};
 use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::ClusterSettings;
-use crate::cluster::{schema_check, settings_tree, validate};
-use crate::deprecated;
+use crate::cluster::{migration, schema_check, settings_tree, validate};
 
 /// The JSON schema of the settings (draft 2020-12).
 pub fn settings_schema() -> Json {
-    deprecated::add_to_schema(schema_for!(ClusterSettings).to_value())
+    schema_for!(ClusterSettings).to_value()
 }
 
 /// Parses and validates the settings; `file` is their name in messages.
 pub fn parse_settings(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError> {
-    let invalid = |findings| SettingsError::new(file, bytes, findings);
-    let root = settings_tree::parse_settings_tree(bytes).map_err(|finding| invalid(vec![finding]))?;
+    let text = settings_tree::decode_settings(bytes).map_err(|finding| SettingsError::new(file, "", vec![finding]))?;
+    let invalid = |findings| SettingsError::new(file, &text, findings);
+    let mut root = settings_tree::parse_text(&text).map_err(|finding| invalid(vec![finding]))?;
+    let migrated = migration::migrate(&text, &mut root).map_err(|finding| invalid(vec![finding]))?;
     let findings = schema_check::check(&root, &settings_schema());
     if !findings.is_empty() {
         return Err(invalid(findings));
     }
-    let text = decode_text(bytes).unwrap_or_default();
-    let text = deprecated::translate_settings(&text, &root)
-        .map_err(|error| invalid(vec![SettingsFinding::new(error.position, error.message)]))?;
     // A tree that matches the schema is expected to deserialize. If it does not, serde's message is reported. The
-    // limits of the tree also apply here, because the text is the same and serde-saphyr's own limits (`Budget`: depth
+    // limits of the tree also apply here, because the text has the same values and serde-saphyr's own limits (`Budget`: depth
     // 64, 250,000 nodes) are higher.
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
-    let settings: ClusterSettings = serde_saphyr::from_str_with_options(&text, options).map_err(|error| {
+    let settings: ClusterSettings = serde_saphyr::from_str_with_options(&migrated, options).map_err(|error| {
         let position = error.location().map_or(TextPosition::START, |at| {
             TextPosition::new(usize::try_from(at.line()).unwrap_or(1), usize::try_from(at.column()).unwrap_or(1))
         });
         invalid(vec![SettingsFinding::new(position, error.to_string())])
     })?;
     validate::validate(settings, &root).map_err(invalid)
+}
+
+/// The settings without the keys that this release does not know, such as those of a later one. This is only for the
+/// comparison with their replacement: no node may run with them.
+pub fn parse_known_settings(bytes: &[u8]) -> Option<Cluster> {
+    let text = settings_tree::decode_settings(bytes).ok()?;
+    let mut root = settings_tree::parse_text(&text).ok()?;
+    migration::migrate(&text, &mut root).ok()?;
+    let known = render_without(&root, &schema_check::unknown_keys(&root, &settings_schema()));
+    parse_settings("", known.as_bytes()).ok()
+}
+
+/// YAML in flow style. It is not JSON, in which the release 4.10 would become 4.1.
+fn render_without(node: &YamlNode, omitted_keys: &[TextPosition]) -> String {
+    let render = |node| render_without(node, omitted_keys);
+    match &node.kind {
+        YamlValue::Scalar { text, .. } if node.value().is_string() => Json::from(text.as_str()).to_string(),
+        YamlValue::Scalar { text, .. } => text.clone(),
+        YamlValue::Sequence(items) => format!("[{}]", Vec::from_iter(items.iter().map(render)).join(", ")),
+        YamlValue::Mapping(entries) => {
+            let kept = entries.iter().filter(|entry| !omitted_keys.contains(&entry.position));
+            let rendered = kept.map(|entry| format!("{}: {}", Json::from(entry.key.as_str()), render(&entry.value)));
+            format!("{{{}}}", Vec::from_iter(rendered).join(", "))
+        }
+    }
 }
 
 /// The most bytes of memory for settings with this text. A value takes up to 256 bytes more than its text. A brace can
@@ -97,6 +119,22 @@ mod tests {
             ]
         );
         assert_eq!(cluster.certificates["node"].principal(), "User:CN=kafka-node");
+    }
+
+    #[test]
+    fn known_settings_lack_only_the_unknown_keys() {
+        let settings = |[top, pool, certificate]: [&str; 3]| {
+            format!(
+                "{top}{HEAD}pools:\n- {{{pool}statefulSet: kafka, roles: [broker, controller], replicas: 3}}\n\
+                 clusterDomain: no\nnamespace:\ncertificates:\n  node:\n    renewAtPercent: 80\n{certificate}\
+                 properties:\n  all:\n    log.cleanup.policy: compact,delete\n    a.b: 4.10\n    c.d: '\"é\\'\n"
+            )
+        };
+        let want = parse_settings("f", settings([""; 3]).as_bytes()).unwrap();
+        let later = settings(["later: [{a: 1}]\n", "later: 1, ", "    later:\n      a: 1\n"]);
+        assert!(parse_settings("f", later.as_bytes()).is_err());
+        assert_eq!(format!("{:?}", parse_known_settings(later.as_bytes()).unwrap()), format!("{want:?}"));
+        assert!(parse_known_settings(later.replace("replicas: 3", "replicas: many").as_bytes()).is_none());
     }
 
     #[test]

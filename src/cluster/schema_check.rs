@@ -16,17 +16,27 @@ use crate::cluster::finding::{MAX_FINDINGS, SettingsFinding};
 ///
 /// The entries of a list or map that is too long are not checked. So later checks may compare each entry with each.
 pub(crate) fn check(node: &YamlNode, schema: &Json) -> Vec<SettingsFinding> {
-    let mut walk = SchemaCheck { root: schema, findings: Vec::new() };
-    walk.check_value(node, schema, node.position, "");
-    walk.findings
+    SchemaCheck::run(node, schema).findings
+}
+
+/// The positions of the keys that [`check`] reports as unknown.
+pub(crate) fn unknown_keys(node: &YamlNode, schema: &Json) -> Vec<TextPosition> {
+    SchemaCheck::run(node, schema).unknown_keys
 }
 
 struct SchemaCheck<'a> {
     root: &'a Json,
     findings: Vec<SettingsFinding>,
+    unknown_keys: Vec<TextPosition>,
 }
 
 impl<'a> SchemaCheck<'a> {
+    fn run(node: &YamlNode, schema: &'a Json) -> Self {
+        let mut walk = Self { root: schema, findings: Vec::new(), unknown_keys: Vec::new() };
+        walk.check_value(node, schema, node.position, "");
+        walk
+    }
+
     /// `path` is the name of the value in messages, and `position` that of its key.
     fn check_value(&mut self, node: &YamlNode, schema: &'a Json, position: TextPosition, path: &str) {
         if self.findings.len() >= MAX_FINDINGS || (is_null(node) && allows(schema, "null")) {
@@ -84,8 +94,8 @@ impl<'a> SchemaCheck<'a> {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                 self.check_value(value, schema, *position, &path);
             } else {
-                let current = properties.into_iter().flatten().filter(|(_, schema)| schema.get("deprecated").is_none());
-                let known: Vec<&str> = current.map(|(key, _)| key.as_str()).collect();
+                self.unknown_keys.push(*position);
+                let known = Vec::from_iter(properties.into_iter().flatten().map(|(key, _)| key.as_str()));
                 let hint = match nearest_name(key, &known) {
                     Some(near) => format!("did you mean `{near}`?"),
                     None => format!("known here: {}", known.join(", ")),

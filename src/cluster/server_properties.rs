@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::base::{Reason, ReportedError, TextEncoding, decode_text};
+use crate::base::{Reason, ReportedError, decode_text};
 use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, keys_in_all_units, smallest_unit_key};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
@@ -139,16 +139,14 @@ pub fn properties_from_files<'a>(
     if findings.is_empty() { Ok(lines) } else { Err(findings) }
 }
 
-/// Kafka reads ISO-8859-1, in which all bytes are valid. A file in UTF-16 or UTF-32 is read as the same file in UTF-8.
+/// Kafka reads ISO-8859-1, in which all bytes are valid. So only a file with the byte order mark of UTF-16 is decoded,
+/// and read as the same file in UTF-8. The decoder also has the error for a NUL.
 fn parse_file(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
-    match TextEncoding::detect(bytes) {
-        (TextEncoding::Utf8, after_mark) => kafka::parse_properties(after_mark),
-        _ if bytes.len() > kafka::MAX_PROPERTIES_BYTES => kafka::parse_properties(bytes),
-        _ => {
-            let text = decode_text(bytes).map_err(|error| ReportedError::new(Reason::PropertiesInvalid, error))?;
-            kafka::parse_properties(text.as_bytes())
-        }
+    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) || bytes.contains(&0) {
+        let text = decode_text(bytes).map_err(|error| ReportedError::new(Reason::PropertiesInvalid, error))?;
+        return kafka::parse_properties(text.as_bytes());
     }
+    kafka::parse_properties(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes))
 }
 
 /// Merges the lines. A later line overrides an earlier one with the same key, but derived lines cannot be overridden.

@@ -3,6 +3,8 @@
 //! The settings are parsed twice: here, to report all findings at once with their positions, and then by serde into
 //! the types of `settings`.
 
+use std::borrow::Cow;
+
 use crate::base::yaml::{TextPosition, YamlLimits, YamlNode};
 use crate::base::{decode_text, yaml};
 use crate::cluster::finding::SettingsFinding;
@@ -16,16 +18,22 @@ const LIMITS: YamlLimits = YamlLimits { depth: 32, values: 20_480, scalar_bytes:
 
 /// The tree of `bytes`, or the first syntax error.
 pub fn parse_settings_tree(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
-    let top = TextPosition::START;
+    parse_text(&decode_settings(bytes)?)
+}
+
+pub(crate) fn decode_settings(bytes: &[u8]) -> Result<Cow<'_, str>, SettingsFinding> {
     if bytes.len() > MAX_BYTES {
         let message = format!("the settings are {} bytes; want at most {MAX_BYTES}", bytes.len());
-        return Err(SettingsFinding::new(top, message));
+        return Err(SettingsFinding::new(TextPosition::START, message));
     }
-    let text = decode_text(bytes)
-        .map_err(|error| SettingsFinding::new(TextPosition::new(error.line, error.column), error.to_string()))?;
-    let root =
-        yaml::parse_within(&text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
-    root.ok_or_else(|| SettingsFinding::new(top, "the settings are empty; want a mapping with `apiVersion`, `kind`, …"))
+    decode_text(bytes)
+        .map_err(|error| SettingsFinding::new(TextPosition::new(error.line, error.column), error.to_string()))
+}
+
+pub(crate) fn parse_text(text: &str) -> Result<YamlNode, SettingsFinding> {
+    let root = yaml::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
+    let message = "the settings are empty; want a mapping with `apiVersion`, `kind`, …";
+    root.ok_or_else(|| SettingsFinding::new(TextPosition::START, message))
 }
 
 #[cfg(test)]
@@ -54,7 +62,7 @@ mod tests {
         assert_eq!(finding(b""), "1:1 the settings are empty; want a mapping with `apiVersion`, `kind`, …");
         assert_eq!(
             finding(b"a: 1\nb: \xff"),
-            "2:4 the text is not valid UTF-8 at line 2, column 4; want a file that is saved as UTF-8"
+            "2:4 the text has an invalid byte at line 2, column 4; want a file that is saved as UTF-8"
         );
         assert_eq!(finding(b"a: &x 1\nb: *x"), "1:7 anchors and aliases are not supported; write the value out");
         assert_eq!(finding(b"a: !!str 1"), "1:10 tags are not supported");

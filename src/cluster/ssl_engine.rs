@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster::listener::Listener;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::deprecated;
 
 /// The value of `ssl.engine.factory.class` (KIP-519).
 pub const ENGINE_CLASS: &str = "dev.kraftlet.ssl.FileSslEngineFactory";
@@ -31,11 +30,6 @@ pub fn report_folder(run_folder: &Path) -> PathBuf {
 /// The path of the jar, for the environment variable `CLASSPATH` of Kafka's container.
 pub fn jar_path(run_folder: &Path) -> PathBuf {
     run_folder.join("ssl-engine.jar")
-}
-
-/// The path of a copy of the jar, for older manifests. Kafka can write there, so new manifests do not use it.
-pub fn deprecated_jar_path(run_folder: &Path) -> PathBuf {
-    run_folder.join(deprecated::JAR_PATH)
 }
 
 /// The file in which the engines of a node's Kafka report what they have loaded (`reload::engine`).

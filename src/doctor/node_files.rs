@@ -4,7 +4,7 @@
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
 use crate::base::disk::FileContent;
@@ -17,10 +17,7 @@ use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;
 use crate::doctor::next_start::NodeSettings;
 use crate::kafka::MetaProperties;
-use crate::node::{
-    ACCEPTED_SETTINGS_FILE, CertificateProvisioner, InputArgs, NodeInputs, QuorumClientConfig, node_channels,
-    peer_tls_client,
-};
+use crate::node::{CertificateProvisioner, InputArgs, NodeInputs, QuorumClientConfig, node_channels, peer_tls_client};
 use crate::program::{CommandError, Exit};
 use crate::quorum::{ControllerEndpoint, NodeConfig};
 use crate::reload::{NodeChannels, ReloadMethod};
@@ -107,7 +104,7 @@ impl<'a> NodeFiles<'a> {
             stores,
             required_storage,
             observed_storage,
-            engine_jar: uses_engine.then(|| read_engine_jar(&inputs.run_folder)),
+            engine_jar: uses_engine.then(|| read_file(cluster::jar_path(&inputs.run_folder))),
             channels,
             controllers,
         })
@@ -148,14 +145,6 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
         (Ok(metadata), Ok(bytes)) => CheckedFile::Present { content: FileContent(bytes), mode: metadata.mode() },
     };
     (path, found)
-}
-
-/// The `init` of the first release wrote the jar only to its deprecated path, and no accepted settings.
-fn read_engine_jar(run_folder: &Path) -> (PathBuf, CheckedFile) {
-    let path = cluster::jar_path(run_folder);
-    let deprecated = cluster::deprecated_jar_path(run_folder);
-    let is_older = deprecated.exists() && !path.exists() && !run_folder.join(ACCEPTED_SETTINGS_FILE).exists();
-    read_file(if is_older { deprecated } else { path })
 }
 
 fn read_properties_files(inputs: &NodeInputs) -> Vec<PropertiesFile> {

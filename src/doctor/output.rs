@@ -9,8 +9,6 @@ use serde_json::{Value as Json, json};
 
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{Reason, Severity};
-use crate::deprecated;
-use crate::deprecated::DOCTOR_KEYS;
 use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
 use crate::program::{BOLD, CommandError, CommandOutput, Exit, GREEN, OutputFormat, RED, YELLOW};
 
@@ -94,7 +92,7 @@ impl DoctorView<'_> {
         }
         let with_command = |finding| FindingWithCommand { next: self.next_command(&finding), finding };
         let findings: Vec<FindingWithCommand> = self.report.findings().into_iter().map(with_command).collect();
-        let report = json!({
+        json!({
             "nodes": self.nodes,
             "checks": self.report.check_count,
             "durationMs": u64::try_from(self.duration.as_millis()).unwrap_or(u64::MAX),
@@ -102,8 +100,7 @@ impl DoctorView<'_> {
             "findings": findings,
             "notes": self.report.notes,
             "notChecked": self.report.unchecked,
-        });
-        deprecated::add_old_keys(report, DOCTOR_KEYS)
+        })
     }
 
     fn next_command(&self, finding: &DoctorFinding) -> Option<BoundedText> {

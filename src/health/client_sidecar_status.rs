@@ -19,7 +19,7 @@ pub struct ClientSidecarStatus {
     pub leaf_anchors: Vec<Fingerprint>,
     /// The serial numbers of the latest leaves of the pod. Open connections may still be from any of them.
     pub serials: Vec<SerialNumber>,
-    /// The leaf in the files. A sidecar before 0.3.0 does not report it.
+    /// The leaf in the files.
     #[serde(default)]
     pub leaf: Option<PresentedCertificate>,
     pub engine: ClientEngineState,

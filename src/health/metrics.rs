@@ -21,7 +21,6 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::base::reporting::HealthCondition;
 use crate::base::{NamedEnum, Reason};
 use crate::clients::{FailureCause, ListenerClients};
-use crate::deprecated::RenamedMetric;
 use crate::health::probe;
 use crate::health::probe::Probe;
 use crate::health::snapshot::{AccessSnapshot, CertificateSnapshot, ChannelSnapshot, LogDirSnapshot, Snapshot};
@@ -286,24 +285,13 @@ fn unix_seconds(at: SystemTime) -> f64 {
 impl Gauge {
     fn register(self, metrics: &mut Registry, samples: impl IntoIterator<Item = (Labels, f64)>) {
         let Self(name, help) = self;
-        let by_labels: BTreeMap<Labels, f64> = samples.into_iter().collect();
-        if let Some(renamed) = RenamedMetric::of(name) {
-            let old_labels =
-                |labels: &Labels| labels.iter().map(|(name, value)| renamed.old_label(name, value)).collect();
-            let old_samples = by_labels.iter().map(|(labels, value)| (old_labels(labels), *value)).collect();
-            register_gauge(metrics, renamed.old, &format!("Deprecated: use {name}"), old_samples);
+        let samples = Samples { kind: MetricType::Gauge, by_labels: samples.into_iter().collect() };
+        // The registry appends the unit to the name.
+        match name.rsplit_once('_') {
+            Some((name, "seconds")) => metrics.register_with_unit(name, help, Unit::Seconds, samples),
+            Some((name, "bytes")) => metrics.register_with_unit(name, help, Unit::Bytes, samples),
+            _ => metrics.register(name, help, samples),
         }
-        register_gauge(metrics, name, help, by_labels);
-    }
-}
-
-fn register_gauge(metrics: &mut Registry, name: &str, help: &str, by_labels: BTreeMap<Labels, f64>) {
-    let samples = Samples { kind: MetricType::Gauge, by_labels };
-    // The registry appends the unit to the name.
-    match name.rsplit_once('_') {
-        Some((name, "seconds")) => metrics.register_with_unit(name, help, Unit::Seconds, samples),
-        Some((name, "bytes")) => metrics.register_with_unit(name, help, Unit::Bytes, samples),
-        _ => metrics.register(name, help, samples),
     }
 }
 
@@ -337,7 +325,6 @@ mod tests {
 
     use super::*;
     use crate::base::reporting::BoundedText;
-    use crate::deprecated::METRICS;
     use crate::health::testing::{at, full_snapshot};
 
     fn record(probe_durations: &ProbeDurations, micros: u64) {
@@ -378,9 +365,8 @@ mod tests {
         let ca = snapshot.certificates[0].trust.anchors[0].fingerprint.short();
         let got = rendered(&snapshot, Some(9_437_184));
         assert!(got.ends_with("# EOF\n"), "{got}");
-        let is_old = |line: &str| METRICS.iter().any(|metric| line.split(['{', ' ']).next() == Some(metric.old));
         let checked_apart = ["#", "kraftlet_probe_duration", "kraftlet_client_", "kraftlet_renewals_total"];
-        let is_shown = |line: &&str| !checked_apart.iter().any(|start| line.starts_with(start)) && !is_old(line);
+        let is_shown = |line: &&str| !checked_apart.iter().any(|start| line.starts_with(start));
         let samples: Vec<&str> = got.lines().filter(is_shown).collect();
         let want = [
             r#"kraftlet_build_info{version="0.1.0"} 1"#,

@@ -27,7 +27,7 @@ pub use peer_status::{
     render_peer_status,
 };
 pub use pod_events::{EventType, MAX_EVENTS, PodEvent, may_be_kafka_restart, new_events};
-pub use prestop::{PrestopWait, is_released, is_unblocked, max_prestop_wait, prestop_outcome, shutdown_timeouts};
+pub use prestop::{PrestopWait, is_released, max_prestop_wait, prestop_outcome, shutdown_timeouts};
 pub use probe::{
     Probe, ProbeResult, other_safe_to_remove, outdated_observation, readyz, safe_to_remove, safe_to_stop, startupz,
 };
@@ -39,8 +39,8 @@ pub use snapshot::{
     RecentItems, RenewalOutcome, RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
-    DocumentError, MAX_BYTES, StopReport, order_to_json, parse_log_ends, parse_order, parse_status, parse_stop,
-    parse_stop_report, render_document, render_log_ends, render_removal, render_stop, render_stop_at, status_to_json,
+    DocumentError, MAX_BYTES, StopReport, parse_log_ends, parse_order, parse_status, parse_stop, parse_stop_report,
+    render_document, render_log_ends, render_removal, render_stop, render_stop_at,
 };
 pub use watchdog::Watchdog;
 

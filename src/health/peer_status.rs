@@ -9,7 +9,6 @@ use serde_json::json;
 
 use crate::base::Reason;
 use crate::base::reporting::{BoundedText, open_enum};
-use crate::deprecated::STATUS_KEYS;
 use crate::health::snapshot::{Snapshot, StatusApiVersion};
 use crate::health::status_document::{DocumentError, from_json_bytes};
 use crate::kafka::{ClusterId, NodeId};
@@ -168,22 +167,6 @@ const MAX_BROKEN_LINKS: usize = 8;
 /// Further pods are named when these trust the new CA.
 const MAX_AWAITED_PODS: usize = 8;
 
-impl PeerStatus {
-    pub fn of_shutdown(shutdown: PeerShutdownPhase) -> Self {
-        Self {
-            shutdown,
-            node_id: None,
-            quorum: None,
-            broker: None,
-            vitals: VitalSigns::default(),
-            broken_links: Vec::new(),
-            reports_loss: false,
-            awaited_trust: Vec::new(),
-            silent_listener: None,
-        }
-    }
-}
-
 /// The keys of the status document that [`parse_peer_status`] and [`parse_formation`] read. Their size does not depend on
 /// the number of brokers.
 pub fn render_peer_status(snapshot: &Snapshot) -> String {
@@ -206,7 +189,7 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
 }
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
-    let FormationFields { node, quorum } = from_json_bytes(bytes, &[])?;
+    let FormationFields { node, quorum } = from_json_bytes(bytes)?;
     let has_leader = quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
     let has_lost_leader =
         quorum.is_some_and(|quorum| matches!(quorum.state, QuorumState::MajorityLost | QuorumState::Leaderless));
@@ -215,7 +198,7 @@ pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
 
 /// Accepts every JSON object that has the key `stop`.
 pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
-    let shutdown = match from_json_bytes::<StopField<Option<StopTimes>>>(bytes, &[]).map(|field| field.stop) {
+    let shutdown = match from_json_bytes::<StopField<Option<StopTimes>>>(bytes).map(|field| field.stop) {
         Ok(Some(StopTimes { released_at: Some(_), .. })) => PeerShutdownPhase::Released,
         Ok(Some(StopTimes { announced_at: Some(_), .. })) => PeerShutdownPhase::Announced,
         Ok(Some(_)) => PeerShutdownPhase::NotAnnounced,
@@ -223,13 +206,13 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         // A stop in an unknown format counts as one in progress.
         Err(_) => require_stop_key(bytes).map(|()| PeerShutdownPhase::Released)?,
     };
-    let quorum = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|QuorumField { quorum }| quorum);
-    let broker = from_json_bytes(bytes, STATUS_KEYS).ok().and_then(|BrokerField { broker }| broker);
-    let vitals = from_json_bytes(bytes, &[]).map(|VitalsField { vitals }| vitals).unwrap_or_default();
-    let node_id = from_json_bytes(bytes, &[]).ok().map(|NodeField { node }| node.node_id);
-    let links = from_json_bytes(bytes, &[]).map(|PeersField { peers }| peers).unwrap_or_default();
-    let reports_loss = from_json_bytes(bytes, &[]).is_ok_and(|LossField { metadata_lost }| metadata_lost);
-    let awaited = from_json_bytes(bytes, &[]).map(|AwaitedTrustField { awaited_trust }| awaited_trust);
+    let quorum = from_json_bytes(bytes).ok().and_then(|QuorumField { quorum }| quorum);
+    let broker = from_json_bytes(bytes).ok().and_then(|BrokerField { broker }| broker);
+    let vitals = from_json_bytes(bytes).map(|VitalsField { vitals }| vitals).unwrap_or_default();
+    let node_id = from_json_bytes(bytes).ok().map(|NodeField { node }| node.node_id);
+    let links = from_json_bytes(bytes).map(|PeersField { peers }| peers).unwrap_or_default();
+    let reports_loss = from_json_bytes(bytes).is_ok_and(|LossField { metadata_lost }| metadata_lost);
+    let awaited = from_json_bytes(bytes).map(|AwaitedTrustField { awaited_trust }| awaited_trust);
     let awaited_trust = awaited.into_iter().flatten().take(MAX_AWAITED_PODS).collect();
     Ok(PeerStatus {
         shutdown,
@@ -240,7 +223,7 @@ pub fn parse_peer_status(bytes: &[u8]) -> Result<PeerStatus, DocumentError> {
         broken_links: broken_links(&links),
         reports_loss,
         awaited_trust,
-        silent_listener: from_json_bytes(bytes, &[]).ok().and_then(|field: SilentListenerField| field.silent_listener),
+        silent_listener: from_json_bytes(bytes).ok().and_then(|field: SilentListenerField| field.silent_listener),
     })
 }
 
@@ -261,11 +244,11 @@ fn broken_links(links: &[PeerLink]) -> Vec<PeerLink> {
 
 /// An error makes a CA rotation wait for this peer.
 pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<PeerCertificate>, DocumentError> {
-    from_json_bytes(bytes, STATUS_KEYS).map(|CertificatesField { certificates, .. }| certificates)
+    from_json_bytes(bytes).map(|CertificatesField { certificates, .. }| certificates)
 }
 
 fn require_stop_key(bytes: &[u8]) -> Result<(), DocumentError> {
-    from_json_bytes::<StopField<IgnoredAny>>(bytes, &[]).map(drop)
+    from_json_bytes::<StopField<IgnoredAny>>(bytes).map(drop)
 }
 
 #[cfg(test)]
@@ -277,8 +260,6 @@ mod tests {
     use crate::health::testing::full_snapshot;
     use crate::quorum::QuorumState;
     use crate::quorum::testing::{failed_link, node};
-
-    const OLD_STATUS: &[u8] = include_bytes!("../../tests/releases/3f19185/running-status.json");
 
     fn with_value(pointer: &str, value: Json) -> Vec<u8> {
         let mut document = json!(full_snapshot());
@@ -344,14 +325,5 @@ mod tests {
         for pointer in ["/apiVersion", "/certificates/0/trust/loadedAnchors/0", "/certificates/0/trust/neededAnchors"] {
             assert!(parse_certificates(&with_value(pointer, json!("newer"))).is_err(), "{pointer}");
         }
-    }
-
-    #[test]
-    fn stop_quorum_and_trust_of_3f19185_are_read() {
-        let status = parse_peer_status(OLD_STATUS).unwrap();
-        assert_eq!(status.shutdown, PeerShutdownPhase::Announced);
-        assert_eq!(status.quorum.unwrap().spare_voters, Some(0));
-        let current = json!(full_snapshot()).to_string();
-        assert_eq!(parse_certificates(OLD_STATUS).unwrap(), parse_certificates(current.as_bytes()).unwrap());
     }
 }

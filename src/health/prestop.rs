@@ -5,7 +5,6 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
 use crate::cluster::DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS;
 use crate::quorum::{ShutdownTimeouts, StopDecision};
 
@@ -45,13 +44,6 @@ pub fn max_prestop_wait(grace: Duration) -> Duration {
 /// does not matter, because the clock may be set meanwhile.
 pub fn is_released(stop: Option<&StopDecision>, before: Option<SystemTime>) -> bool {
     stop.is_some_and(|stop| stop.released_at.is_some() && stop.released_at != before)
-}
-
-/// Whether a stop check that is not older than the call of the deprecated hook has found no blocker that a hook waits for.
-pub fn is_unblocked(stop: Option<&StopDecision>, called_at: SystemTime) -> bool {
-    let is_free = |stop: &StopDecision| stop.blockers.iter().all(|blocker| blocker.reason == Reason::GroupsLoading);
-    stop.is_some_and(|stop| stop.is_checked() && is_free(stop) && stop.observed_at.is_some_and(|at| called_at <= at))
-        || stop.is_some_and(StopDecision::is_unobservable)
 }
 
 /// Whether the node may be stopped, and a message with everything that still blocks the shutdown.

@@ -49,7 +49,7 @@ pub struct Snapshot {
     pub startup: Option<StartupProgress>,
     /// Whether this node can be stopped safely now, and whether it is about to stop.
     pub stop: Option<StopDecision>,
-    /// Whether this agent reaches the other nodes by their names. An attached or an older agent reports none.
+    /// Whether this agent reaches the other nodes by their names. An attached agent reports none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<PeerLink>,
     /// Whether this agent is attached and cannot query the quorum. The state is `Unknown`, and its message has the cause.
@@ -80,7 +80,7 @@ pub struct Snapshot {
     /// How far the running nodes have the metadata log on their disks. It has a route of its own.
     #[serde(skip)]
     pub log_ends: BTreeMap<NodeId, LogPosition>,
-    /// Those that the agent sees. An older agent reports none.
+    /// Those that the agent sees.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
     #[serde(default, skip_serializing_if = "VitalSigns::is_empty")]
@@ -93,7 +93,7 @@ pub struct Snapshot {
     /// `None` if the mounted settings are refused, or have no authorizer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rights: Option<RightsSnapshot>,
-    /// `None` if the settings are refused. An attached or an older agent reports none.
+    /// `None` if the settings are refused. An attached agent reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub properties: Option<PropertiesSnapshot>,
     pub conditions: Vec<HealthCondition>,

@@ -2,19 +2,14 @@
 //!
 //! A document from a peer has a bounded size. The peer may be newer, so unknown keys are ignored, and an unknown value
 //! of an enum is read as one that permits nothing. An invalid fingerprint or date is an error, never a default.
-//!
-//! Agents of 5609f74 refuse a whole status that lacks a key or has an unknown value in an enum. So the document may only
-//! gain keys.
 
 use std::time::SystemTime;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
 use crate::base::reporting::{BoundedText, json_format, rfc3339};
-use crate::deprecated;
-use crate::deprecated::{ORDER_KEYS, RenamedKey, STATUS_KEYS, STOP_KEYS};
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::Snapshot;
 use crate::quorum::StopDecision;
@@ -24,8 +19,8 @@ use crate::state::LogEnds;
 #[error("{0}")]
 pub struct DocumentError(String);
 
-/// Fifty events and fifty orders with the longest messages in four-byte characters take 500 KB with their deprecated
-/// keys; certificates the rest.
+/// Fifty events and fifty orders with the longest messages in four-byte characters take 500 KB from an agent of
+/// 0.8.0, which writes each message twice; certificates the rest.
 pub const MAX_BYTES: usize = 1024 * 1024;
 
 /// What a client needs from the output of [`render_stop`] and [`render_removal`].
@@ -41,7 +36,7 @@ pub struct StopReport {
     pub safe: bool,
     pub message: BoundedText,
     pub stop: Option<StopDecision>,
-    /// The time of the response, by the clock that the times in `stop` are from. An older agent reports none.
+    /// The time of the response, by the clock that the times in `stop` are from.
     #[serde(default, with = "json_format")]
     pub at: Option<SystemTime>,
 }
@@ -49,16 +44,6 @@ pub struct StopReport {
 pub fn render_document(document: &impl Serialize) -> String {
     // All keys are strings and all values can be represented in JSON, so this cannot fail.
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
-}
-
-/// The document as it is published, with its deprecated keys.
-pub fn status_to_json(snapshot: &Snapshot) -> Json {
-    deprecated::add_old_keys(json!(snapshot), STATUS_KEYS)
-}
-
-/// The same for the status of an order.
-pub fn order_to_json(order: &OrderStatus) -> Json {
-    deprecated::add_old_keys(json!(order), ORDER_KEYS)
 }
 
 /// Renders whether this node can be stopped safely, with a message and the details.
@@ -70,7 +55,7 @@ pub fn render_stop(safe: bool, message: &str, stop: Option<&StopDecision>) -> St
 pub fn render_stop_at(safe: bool, message: &str, stop: Option<&StopDecision>, at: Option<SystemTime>) -> String {
     let at = at.map(|at| rfc3339(at).to_string());
     let document = json!({"safe": safe, "message": BoundedText::new(message), "stop": stop, "at": at});
-    render_document(&deprecated::add_old_keys(document, STOP_KEYS))
+    render_document(&document)
 }
 
 /// Renders whether this node can be removed. It has no details, because the webhook reads only a short response.
@@ -79,21 +64,21 @@ pub fn render_removal(safe: bool, message: &str) -> String {
 }
 
 pub fn parse_status(bytes: &[u8]) -> Result<Snapshot, DocumentError> {
-    from_json_bytes(bytes, STATUS_KEYS)
+    from_json_bytes(bytes)
 }
 
 pub fn parse_order(bytes: &[u8]) -> Result<OrderStatus, DocumentError> {
-    from_json_bytes(bytes, ORDER_KEYS)
+    from_json_bytes(bytes)
 }
 
 /// Parses the output of [`render_stop`] or [`render_removal`]. The inner error is the reason why the node must stay.
 pub fn parse_stop(bytes: &[u8]) -> Result<Result<(), BoundedText>, DocumentError> {
-    let StopVerdict { safe, message } = from_json_bytes(bytes, STOP_KEYS)?;
+    let StopVerdict { safe, message } = from_json_bytes(bytes)?;
     Ok(if safe { Ok(()) } else { Err(message) })
 }
 
 pub fn parse_stop_report(bytes: &[u8]) -> Result<StopReport, DocumentError> {
-    from_json_bytes(bytes, STOP_KEYS)
+    from_json_bytes(bytes)
 }
 
 pub fn render_log_ends(snapshot: &Snapshot) -> String {
@@ -105,17 +90,12 @@ pub fn parse_log_ends(bytes: &[u8]) -> Result<LogEnds, DocumentError> {
     LogEnds::decode(bytes).map_err(DocumentError)
 }
 
-/// `old_keys` are those that an old agent has in this document instead of the current ones.
-pub(crate) fn from_json_bytes<T: DeserializeOwned>(bytes: &[u8], old_keys: &[RenamedKey]) -> Result<T, DocumentError> {
+pub(crate) fn from_json_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DocumentError> {
     let size = bytes.len();
     if size > MAX_BYTES {
         return Err(DocumentError(format!("the status document has {size} bytes; want at most {MAX_BYTES}")));
     }
-    let parsed = serde_json::from_slice(bytes).or_else(|error| {
-        let translated = deprecated::translate_old_document(bytes, old_keys).ok_or(error)?;
-        serde_json::from_slice(translated.to_string().as_bytes())
-    });
-    parsed.map_err(|error| {
+    serde_json::from_slice(bytes).map_err(|error| {
         let error = BoundedText::new(error);
         DocumentError(format!("not a status document of version kraftlet.dev/v1: {error}"))
     })
@@ -175,14 +155,6 @@ mod tests {
             (Err(error), Err(want)) => assert!(error.to_string().contains(want), "{error}"),
             (got, want) => panic!("{to}: {got:?}, want {want:?}"),
         }
-    }
-
-    #[test]
-    fn deprecated_keys_do_not_change_what_is_read() {
-        assert_eq!(
-            parse_status(render_document(&status_to_json(&full_snapshot())).as_bytes()).unwrap(),
-            full_snapshot()
-        );
     }
 
     #[test]

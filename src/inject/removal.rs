@@ -96,11 +96,10 @@ impl RemovalPlan {
         self.restore_variables(kafka, run_folder);
     }
 
-    /// Removes the variables for Kafka's log, and the jar from each `CLASSPATH`. Releases have added the jar with two
-    /// paths, to the first or the last variable.
+    /// Removes the variables for Kafka's log, and the jar from each `CLASSPATH`.
     fn restore_variables(&mut self, kafka: &KafkaContainer<'_>, run_folder: &str) {
-        let jars = [cluster::jar_path(run_folder.as_ref()), cluster::deprecated_jar_path(run_folder.as_ref())];
-        let is_jar = |part: &str| jars.iter().any(|jar| jar.as_os_str() == part);
+        let jar = cluster::jar_path(run_folder.as_ref());
+        let is_jar = |part: &str| jar.as_os_str() == part;
         for (index, variable) in kafka.list("env").iter().enumerate().rev() {
             let pointer = format!("{}/env/{index}", kafka.pointer);
             if kafka_output::is_injected_variable(kafka, variable, run_folder) {

@@ -15,7 +15,7 @@ use crate::manifest::KafkaContainer;
 pub(crate) fn keep_in_agent(fresh: &mut Value, earlier: &Value, kafka: &KafkaContainer<'_>) {
     let has_annotated_resources = annotation(kafka.patch.pod, RESOURCES_ANNOTATION).is_some();
     let added_variables = added_variables(fresh, earlier);
-    let added_mounts = added_mounts(fresh, earlier, kafka.container);
+    let added_mounts = added_mounts(fresh, earlier);
     let Some(fresh) = fresh.as_object_mut() else { return };
     for (key, value) in earlier.as_object().into_iter().flatten() {
         let items = value.as_array().into_iter().flatten();
@@ -83,20 +83,16 @@ fn added_variables<'a>(fresh: &Value, earlier: &'a Value) -> Vec<&'a Value> {
     list(Some(earlier), "env").iter().filter(|one| text(one, "name").is_some_and(is_added)).collect()
 }
 
-fn added_mounts<'a>(fresh: &Value, earlier: &'a Value, kafka: &Value) -> Vec<&'a Value> {
+fn added_mounts<'a>(fresh: &Value, earlier: &'a Value) -> Vec<&'a Value> {
     let mut mounted_volumes = BTreeSet::new();
     let mut added = Vec::new();
     for mount in list(Some(earlier), "volumeMounts") {
         let volume = text(mount, "name").unwrap_or_default();
         let is_first = mounted_volumes.insert(volume);
-        let is_added = if agent_containers::is_own_volume(volume) {
-            // The injection mounts each of its volumes once.
-            !is_first && has_named(list(Some(fresh), "volumeMounts"), volume)
-        } else {
-            // Earlier releases copied such a mount of Kafka, although it needs the variables of Kafka's container.
-            mount.get("subPathExpr").is_none() || !has_named(list(Some(kafka), "volumeMounts"), volume)
-        };
-        if is_added {
+        // The injection mounts each of its volumes once.
+        if !agent_containers::is_own_volume(volume)
+            || (!is_first && has_named(list(Some(fresh), "volumeMounts"), volume))
+        {
             added.push(mount);
         }
     }

@@ -44,8 +44,7 @@ pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<Di
     })?;
     Ok(vec![
         DiskStep::CreateDir { path: cluster::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
-        DiskStep::replace(cluster::jar_path(&inputs.run_folder), jar.clone(), JAR_MODE),
-        DiskStep::replace(cluster::deprecated_jar_path(&inputs.run_folder), jar, JAR_MODE),
+        DiskStep::replace(cluster::jar_path(&inputs.run_folder), jar, JAR_MODE),
     ])
 }
 

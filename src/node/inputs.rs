@@ -83,8 +83,8 @@ pub fn read_inputs(args: &InputArgs) -> Result<NodeInputs, CommandError> {
 
 /// Like [`read_inputs`], and also returns the settings as YAML, without the manifests that they may be in.
 pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), CommandError> {
-    let bytes = read_settings_file(&args.settings)?;
-    let cluster = parse_settings_or_manifests(&args.settings, &bytes)?;
+    let text = read_settings_file(&args.settings)?;
+    let cluster = parse_settings_or_manifests(&args.settings, &text)?;
     let name = cluster.name.clone();
     let cluster = with_mounted_identity(&args.settings, cluster).map_err(|error| {
         let namespace = read_pod_inputs(args).ok().and_then(|pod| pod.facts.namespace);
@@ -92,9 +92,8 @@ pub fn read_with_settings(args: &InputArgs) -> Result<(NodeInputs, YamlNode), Co
         error.with_notes(vec![Severity::Note.label(format_args!("only if the cluster has never run: {steps}"))])
     })?;
     let inputs = read_for_pod(cluster, args)?;
-    let in_manifests = manifest::settings_text_in(std::str::from_utf8(&bytes).unwrap_or_default());
-    let text = in_manifests.as_ref().map_or(bytes.as_slice(), |text| text.as_bytes());
-    let settings = cluster::parse_settings_tree(text)
+    let in_manifests = manifest::settings_text_in(&text);
+    let settings = cluster::parse_settings_tree(in_manifests.as_deref().unwrap_or(&text).as_bytes())
         .map_err(|finding| CommandError::new(Exit::Usage, Reason::SettingsInvalid, finding.message))?;
     Ok((inputs, settings))
 }
@@ -137,8 +136,8 @@ pub(crate) fn with_written_properties(
 /// Like [`read_inputs`]. If the settings are in manifests that also have the pod's StatefulSet, its variables and its image
 /// apply, as they will in the pod.
 pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandError> {
-    let bytes = read_settings_file(&args.settings)?;
-    let mut cluster = parse_settings_file(&args.settings, &bytes)?;
+    let text = read_settings_file(&args.settings)?;
+    let mut cluster = parse_settings_file(&args.settings, &text)?;
     if cluster.cluster_id.is_none() {
         print_note(
             Severity::Note
@@ -148,8 +147,7 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
         cluster = example.map_err(CommandError::invalid_input)?;
     }
     let mut pod = read_pod_inputs(args)?;
-    let text = std::str::from_utf8(&bytes).unwrap_or_default();
-    if let Some((variables, profile)) = manifest::kafka_variables(text, pod.facts.name.stateful_set()) {
+    if let Some((variables, profile)) = manifest::kafka_variables(&text, pod.facts.name.stateful_set()) {
         pod.environment.extend(variables);
         pod.image_profile = args.image_profile.unwrap_or(profile);
     }
@@ -288,15 +286,14 @@ pub fn read_cluster(settings: &Path) -> Result<Cluster, CommandError> {
 }
 
 /// The error has no line of the settings.
-pub(super) fn parse_for_status(settings: &Path, bytes: &[u8]) -> Result<Cluster, String> {
-    parse_settings_file(settings, bytes).map_err(|failure| {
-        let problems = cluster::parse_settings(&settings.display().to_string(), bytes).err();
+pub(super) fn parse_for_status(settings: &Path, text: &str) -> Result<Cluster, String> {
+    parse_settings_file(settings, text).map_err(|failure| {
+        let problems = cluster::parse_settings(&settings.display().to_string(), text.as_bytes()).err();
         problems.map_or_else(|| failure.message(), |problems| problems.without_snippets())
     })
 }
 
-/// The file in UTF-8. One that cannot be decoded stays as it is, so that the parser reports the position.
-pub(super) fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, CommandError> {
+pub(super) fn read_settings_file(path: &Path) -> Result<Zeroizing<String>, CommandError> {
     let bytes = if path == Path::new("-") { cluster::read_standard_input() } else { cluster::read_file(path) };
     let bytes = bytes.map_err(|error| {
         let error = CommandError::invalid_input(error);
@@ -305,13 +302,14 @@ pub(super) fn read_settings_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, Comm
         }
         error
     })?;
-    let decoded = decode_text(&bytes).ok().map(|text| Zeroizing::new(text.into_owned().into_bytes()));
-    Ok(decoded.unwrap_or(bytes))
+    let invalid =
+        |error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, format!("{}: {error}", path.display()));
+    Ok(Zeroizing::new(decode_text(&bytes).map_err(invalid)?.into_owned()))
 }
 
 /// The settings, with the mounted record of the cluster.
-fn parse_settings_file(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
-    with_mounted_identity(path, parse_settings_or_manifests(path, bytes)?)
+fn parse_settings_file(path: &Path, text: &str) -> Result<Cluster, CommandError> {
+    with_mounted_identity(path, parse_settings_or_manifests(path, text)?)
 }
 
 fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, CommandError> {
@@ -323,10 +321,10 @@ fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, Comma
     identity.and_then(|identity| cluster.with_identity(identity)).map_err(CommandError::invalid_input)
 }
 
-fn parse_settings_or_manifests(path: &Path, bytes: &[u8]) -> Result<Cluster, CommandError> {
+fn parse_settings_or_manifests(path: &Path, text: &str) -> Result<Cluster, CommandError> {
     let file = path.display().to_string();
-    cluster::parse_settings(&file, bytes).or_else(|problems| {
-        match manifest::settings_in(&file, std::str::from_utf8(bytes).unwrap_or_default()).as_slice() {
+    cluster::parse_settings(&file, text.as_bytes()).or_else(|problems| {
+        match manifest::settings_in(&file, text).as_slice() {
             [] => Err(CommandError::new(Exit::Usage, problems.reason(), problems)),
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),

@@ -35,7 +35,6 @@ pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
 
 pub fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
     let note = read_no_follow(&run_folder.join(name));
-    // A note of 0.1.0 has only the cluster id.
     note.is_ok_and(|note| String::from_utf8_lossy(&note).lines().next() == Some(&cluster_id.to_string()))
 }
 

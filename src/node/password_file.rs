@@ -9,7 +9,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use crate::base::{Finding, Reason, TextEncoding, decode_text};
+use crate::base::{Finding, Reason, decode_text};
 use crate::cluster;
 use crate::cluster::property_warning;
 use crate::pki::StorePassword;
@@ -42,8 +42,7 @@ fn parse_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
     if text.is_empty() {
         return Err("the password is empty".to_owned());
     }
-    let (encoding, after_mark) = TextEncoding::detect(bytes);
-    let mark = if encoding == TextEncoding::Utf8 && after_mark.len() < bytes.len() { "\u{feff}" } else { "" };
+    let mark = if bytes.starts_with("\u{feff}".as_bytes()) { "\u{feff}" } else { "" };
     Ok(Zeroizing::new([mark, text].concat()))
 }
 
@@ -78,6 +77,7 @@ mod tests {
         check(b"\"ab\"\r\n", "\"ab\"", Some("a pair of quotes around it"));
         check(b"ab\ncd", "ab\ncd", Some("a line break"));
         assert_eq!(parse_password(b"\xef\xbb\xbf\r\n").unwrap_err(), "the password is empty");
-        assert!(parse_password(b"caf\xe9").unwrap_err().contains("not valid UTF-8 at line 1, column 4"));
+        assert!(parse_password(b"caf\xe9").unwrap_err().contains("an invalid byte at line 1, column 4"));
+        assert!(parse_password(b"a\0b\0").unwrap_err().contains("UTF-16 without a byte order mark"));
     }
 }

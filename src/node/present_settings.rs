@@ -45,20 +45,20 @@ impl PresentSettings {
     pub fn read(&mut self) -> Result<Cluster, String> {
         let mounted = inputs::read_settings_file(&self.mounted).map_err(|error| error.message())?;
         let copy = cluster::read_no_follow(&self.copy).unwrap_or_default();
-        let bytes = self.newer_than(&mounted, &copy).unwrap_or(&mounted);
+        let text = self.newer_than(mounted.as_bytes(), &copy).unwrap_or(&mounted);
 
         // A revert of the mount would make this copy count again, if the watch has ended meanwhile.
-        if !copy.is_empty() && bytes == mounted.as_slice() {
+        if !copy.is_empty() && text == mounted.as_str() {
             #[allow(clippy::disallowed_methods, reason = "the sidecar has written this file")]
             let _ = fs::remove_file(&self.copy);
         }
 
         let identity = cluster::read_file(&state::identity_file(&self.mounted)).ok();
-        let hashes = [Some(Fingerprint::of(bytes)), identity.map(|bytes| Fingerprint::of(&bytes))];
+        let hashes = [Some(Fingerprint::of(text.as_bytes())), identity.map(|bytes| Fingerprint::of(&bytes))];
         self.last.take_if(|last| last.hashes != hashes);
         let parsed = self
             .last
-            .get_or_insert_with(|| ParsedSettings { hashes, cluster: inputs::parse_for_status(&self.mounted, bytes) });
+            .get_or_insert_with(|| ParsedSettings { hashes, cluster: inputs::parse_for_status(&self.mounted, text) });
         parsed.cluster.clone()
     }
 
@@ -73,11 +73,11 @@ impl PresentSettings {
         Ok(newer.is_some())
     }
 
-    fn newer_than<'a>(&self, mounted: &[u8], copy: &'a [u8]) -> Option<&'a [u8]> {
+    fn newer_than<'a>(&self, mounted: &[u8], copy: &'a [u8]) -> Option<&'a str> {
         let head = copy_head(mounted);
         let (replaced, text) = copy.split_at_checked(head.len())?;
         let age = fs::metadata(&self.copy).ok()?.modified().ok()?.elapsed().unwrap_or_default();
-        (replaced == head.as_bytes() || age < COPY_LIFETIME).then_some(text)
+        (replaced == head.as_bytes() || age < COPY_LIFETIME).then_some(str::from_utf8(text).ok()?)
     }
 }
 

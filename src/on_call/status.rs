@@ -193,7 +193,7 @@ impl StatusView {
                     "verdict": snapshot.health(self.now).name(),
                     "ready": not_ready.as_ref().map(Vec::is_empty),
                     "notReady": not_ready,
-                    "status": health::status_to_json(snapshot),
+                    "status": snapshot,
                 })
             }
             Err(error) => json!({

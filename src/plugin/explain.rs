@@ -13,7 +13,6 @@ use serde_json::{Value as Json, json};
 use crate::base::reporting::BoundedText;
 use crate::base::{Finding, Reason, Severity};
 use crate::cluster::{Cluster, ClusterNode, ImageProfile, PropertyLine, StoreType};
-use crate::deprecated::PodFlag;
 use crate::kubernetes::IMAGE_PROFILE_VARIABLE;
 use crate::node::PodInputs;
 use crate::program::{BOLD, CommandError, Exit, OutputFormat};
@@ -33,13 +32,11 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 64 wrong settings or usage.")]
 pub(crate) struct KubectlExplainArgs {
     /// The pod, as NAME or pod/NAME
-    #[arg(value_name = "POD", required = true, value_parser = ObjectName::parse_pod)]
-    pod: Option<String>,
+    #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]
+    pod: String,
     /// Output format
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
-    #[command(flatten)]
-    pod_flag: PodFlag,
 }
 
 struct PodPropertiesView {
@@ -53,9 +50,7 @@ struct PodPropertiesView {
 }
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlExplainArgs) -> Result<String, CommandError> {
-    // clap requires one of the two.
-    let pod = args.pod.as_deref().or(args.pod_flag.pod.as_deref()).unwrap_or_default();
-    let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, pod).await)?;
+    let view = with_cluster(cluster, CommandAccess::Change, async |session| read_view(&session, &args.pod).await)?;
     Ok(args.output.render(|| view.table(), || view.json()))
 }
 

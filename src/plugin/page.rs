@@ -161,8 +161,7 @@ impl PageToken {
         let cookies = headers.get_all(header::COOKIE).into_iter().filter_map(|one| one.to_str().ok());
         let pairs = cookies.flat_map(|one| one.split(';')).filter_map(|one| one.trim().split_once('='));
         let mut tokens = pairs.filter(|(found, _)| *found == name);
-        let mut parameters = query.into_iter().flat_map(|one| one.split('&')).filter_map(|one| one.split_once('='));
-        if parameters.any(|(name, token)| name == "token" && self.matches(token)) {
+        if network::query_value(query, "token").is_some_and(|token| self.matches(&token)) {
             PageTokenLocation::Query
         } else if tokens.any(|(_, token)| self.matches(token)) {
             PageTokenLocation::Cookie

@@ -8,7 +8,6 @@ use clap::{ArgGroup, Args};
 
 use crate::agent_api::OrderKind;
 use crate::base::reporting::BoundedText;
-use crate::deprecated::PodsFlag;
 use crate::on_call;
 use crate::on_call::parse_timeout;
 use crate::program::CommandError;
@@ -23,7 +22,7 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
 One pod renews first. When it is verified, all others renew at once. If it fails, they are skipped.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod_flag"]))]
+#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all"]))]
 pub(crate) struct KubectlRenewArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
@@ -44,14 +43,12 @@ pub(crate) struct KubectlRenewArgs {
     keep_going: bool,
     #[command(flatten)]
     orders: OrdersPortArgs,
-    #[command(flatten)]
-    pods_flag: PodsFlag,
 }
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
     with_cluster(cluster, CommandAccess::Change, async |session| {
-        let agents = args.selection.with(&args.pods_flag).orders_ports(&session, &args.orders).await?;
+        let agents = args.selection.orders_ports(&session, &args.orders).await?;
         let waits = args.wait || args.all || agents.len() > 1;
         on_call::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     })

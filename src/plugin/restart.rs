@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, Severity, error_chain};
-use crate::deprecated::{ElectionFlags, PodsFlag};
 use crate::diagnosis::NextCommand;
 use crate::doctor::{STOP_ANYWAY, has_failing_source};
 use crate::health::Snapshot;
@@ -77,10 +76,6 @@ pub(crate) struct KubectlRestartArgs {
     /// Only print the order of the pods, and whether each can stop now
     #[arg(long)]
     dry_run: bool,
-    #[command(flatten)]
-    _election_flags: ElectionFlags,
-    #[command(flatten)]
-    pods_flag: PodsFlag,
 }
 
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
@@ -180,7 +175,7 @@ impl RollingRestart<'_> {
     /// The names of the pods to restart, and a line for each pod that is skipped.
     async fn remaining(&self) -> Result<(BTreeSet<String>, Vec<String>), CommandError> {
         let (mut remaining, mut skipped) = (BTreeSet::new(), Vec::new());
-        for pod in self.args.selection.with(&self.args.pods_flag).select(&self.session).await? {
+        for pod in self.args.selection.select(&self.session).await? {
             let name = pod.name().to_owned();
             match pod.created_at().filter(|created| self.args.created_until.is_some_and(|until| *created > until)) {
                 Some(created) => skipped.push(format!("{name}: already restarted at {created}")),
@@ -260,7 +255,7 @@ impl RollingRestart<'_> {
     fn prepare_resume_command(&mut self, remaining: &BTreeSet<String>) {
         let mut command = format!("kubectl kraftlet restart{} --cluster {}", self.session.flags, self.session.cluster);
         // With names, because labels such as controller-revision-hash change during a restart.
-        if !self.args.selection.with(&self.args.pods_flag).is_empty() {
+        if !self.args.selection.is_empty() {
             command.extend(remaining.iter().map(|pod| format!(" {pod}")));
         }
         let KubectlRestartArgs { only_pending, parallel_racks, accept_unknown, .. } = *self.args;

@@ -7,8 +7,7 @@
 //! malformed or large.
 //!
 //! Engine and agent may be of different releases. A key never changes its meaning, so the reader takes the keys that it
-//! needs from a report of any format version. The version is the prefix `v<number>-` of the process, because agents of
-//! 0.1.0 reject unknown keys. Engines of 0.1.0 write version 1 without the prefix.
+//! needs from a report of any format version. The version is the prefix `v<number>-` of the process.
 
 use std::time::{Duration, SystemTime};
 

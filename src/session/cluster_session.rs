@@ -349,7 +349,7 @@ pub(crate) async fn list_labelled_pods(api: &ApiClient) -> Result<Vec<ClusterPod
     api.list(&ApiResource::PODS.in_namespace(api.namespace())?, CLUSTER_ANNOTATION).await
 }
 
-/// Earlier releases did not need the permission to list StatefulSets. Without it, only clusters with pods are found.
+/// The permission to list StatefulSets is optional. Without it, only clusters with pods are found.
 async fn visible_sets(
     api: &ApiClient,
     path: &ResourcePath,

@@ -5,7 +5,6 @@
 use clap::Args;
 
 use crate::base::Reason;
-use crate::deprecated::PodsFlag;
 use crate::kubernetes::ApiResource;
 use crate::on_call::SelectedAgent;
 use crate::program::{CommandError, Exit};
@@ -25,13 +24,6 @@ pub(crate) struct PodSelectionArgs {
 }
 
 impl PodSelectionArgs {
-    /// This selection and the pods of the deprecated flag.
-    pub(crate) fn with(&self, flag: &PodsFlag) -> Self {
-        let mut selection = self.clone();
-        selection.names.extend(flag.pods.iter().cloned().map(ObjectName::Pod));
-        selection
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.names.is_empty() && self.selector.is_none()
     }

@@ -21,7 +21,7 @@ const DAY: Duration = Duration::from_hours(24);
 /// The usual wait for a user's next CA is a day and a half. After a longer one, its owner takes the old key for unused.
 const MAX_SILENT_WAIT: Duration = Duration::from_hours(3 * 24);
 
-/// The holder in the serial number of a CA from 0.4.0 on. With an earlier CA, `kubectl kraftlet client --ca-secret` may
+/// The holder in the serial number of a new CA. With a stored CA that lacks it, `kubectl kraftlet client --ca-secret` may
 /// have signed leaves of any lifetime.
 pub const LIMITED_CA: &str = "CA with limited leaves";
 

@@ -54,7 +54,7 @@ impl CaTenant<'_> {
         }
     }
 
-    /// A CA without a tenant is new, was ordered, or is older than 0.3.0. It is for the first cluster that asks.
+    /// A CA without a tenant is new, was ordered, or was stored without one. It is for the first cluster that asks.
     pub(crate) fn owns(&self, secret: &CaSecret) -> bool {
         let known = secret.cluster_ids();
         known.is_empty() || known.contains(&self.cluster_id)

@@ -2,6 +2,7 @@
 //!
 //! This file does I/O.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, header};
 use serde::Serialize;
 
-use crate::base::network::{HttpCaller, HttpResponse};
+use crate::base::network::{HttpCaller, HttpResponse, query_value};
 use crate::base::{HasReason, Reason, error_chain};
 use crate::certificates::{
     CA_REVISION_QUERY, CLIENT_SIGN_PATH, CLIENT_TRUST_PATH, EXISTING_CA_QUERY, SIGN_PATH, SignerApiRefusal, TRUST_PATH,
@@ -29,7 +30,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
     let from = head.extensions.get::<HttpCaller>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |caller| caller.address);
     let token = head.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let token = token.and_then(|value| value.strip_prefix("Bearer ")).filter(|token| !token.is_empty());
-    let query = head.uri.query().unwrap_or_default();
+    let query = head.uri.query();
     match (&head.method, head.uri.path()) {
         (&Method::GET, "/livez") => text_response(StatusCode::OK, "ok\n"),
         (&Method::GET, "/readyz") if service.is_leader() => {
@@ -40,8 +41,8 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, service.metrics()),
         (&Method::POST, SIGN_PATH) | (&Method::GET, TRUST_PATH) => {
             let csr = (head.method == Method::POST).then_some(&*body);
-            let revision = query.split('&').find_map(|pair| CaRevision::parse(pair.strip_prefix(CA_REVISION_QUERY)?));
-            let result = service.respond(token, from, certificate_name(query), csr, requester(query), revision).await;
+            let revision = query_value(query, CA_REVISION_QUERY).and_then(|text| CaRevision::parse(&text));
+            let result = service.respond(token, from, &certificate_name(query), csr, requester(query), revision).await;
             result.map_or_else(|refusal| refused(&refusal), |signed| json(StatusCode::OK, &signed))
         }
         (&Method::POST, CLIENT_SIGN_PATH) | (&Method::GET, CLIENT_TRUST_PATH) => {
@@ -58,13 +59,14 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
     }
 }
 
-/// The value of `certificate=` in a query, `node` without one. Names of certificates need no escapes.
-fn certificate_name(query: &str) -> &str {
-    query.split('&').find_map(|pair| pair.strip_prefix("certificate=")).unwrap_or("node")
+/// The value of `certificate=` in a query, `node` without one.
+fn certificate_name(query: Option<&str>) -> Cow<'_, str> {
+    query_value(query, "certificate").unwrap_or(Cow::Borrowed("node"))
 }
 
-fn requester(query: &str) -> CaRequester {
-    if query.split('&').any(|pair| pair == EXISTING_CA_QUERY) {
+fn requester(query: Option<&str>) -> CaRequester {
+    let (name, existing) = EXISTING_CA_QUERY;
+    if query_value(query, name).is_some_and(|value| value == existing) {
         CaRequester::ReturningNode
     } else {
         CaRequester::NewNode
@@ -93,7 +95,7 @@ mod tests {
 
     #[test]
     fn the_query_names_the_certificate() {
-        let check = |query, want| assert_eq!(certificate_name(query), want);
+        let check = |query, want: &str| assert_eq!(certificate_name(Some(query)), want);
         check("", "node");
         check("certificate=web", "web");
         check("a=b&certificate=web&certificate=node", "web");

@@ -21,9 +21,8 @@ pub(crate) struct PublishedTrust {
     digest: Fingerprint,
     /// Empty if the text cannot be parsed.
     anchors: Vec<Certificate>,
-    /// Signers before 0.5.0 did not publish it.
     pub revision: Option<CaRevision>,
-    /// The namespace of the Secret that they are from. Signers before 0.2.0 did not publish it.
+    /// The namespace of the Secret that they are from.
     ca_namespace: Option<String>,
 }
 

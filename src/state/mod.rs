@@ -5,13 +5,13 @@
 //! ConfigMap `kraftlet-state`, which no manifest contains, with one key for each cluster and record. The pods mount
 //! their keys beside the settings, and need no permission.
 //!
-//! 0.2.0 has kept the first two in the ConfigMap of the settings, and reads them only there. So the plugin writes both
+//! The first two have a copy in the ConfigMap of the settings, as the backup of the state. The plugin writes both
 //! places, every reader takes the newer of the two, and the webhook copies what only the settings have.
 //!
 //! ```text
 //!  kubectl kraftlet --+--> kraftlet-state ------------+--> init, agent
 //!                     |          ^ webhook            |
-//!                     +--> ConfigMap of the settings -+--> also those of 0.2.0
+//!                     +--> ConfigMap of the settings -+
 //! ```
 
 mod ca;

@@ -26,7 +26,7 @@ pub struct RevocationList(BTreeMap<(SerialNumber, Option<Fingerprint>), Revocati
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Revocation {
-    /// For a group, a number that no certificate has. So the entry is harmless to 0.2.0, which knows no groups.
+    /// For a group, a number that no certificate has.
     pub serial: SerialNumber,
     /// This and the two names are `None` if only the serial number is known. It then applies to every issuer.
     pub issuer_id: Option<Fingerprint>,
@@ -261,7 +261,7 @@ impl Revocation {
         (self.serial.clone(), self.issuer_id)
     }
 
-    /// At the same time, a revocation takes precedence over its undoing, and a group over a copy that 0.2.0 has written.
+    /// At the same time, a revocation takes precedence over its undoing, and a group over a stored copy that lacks the group.
     fn precedence(&self) -> (SystemTime, bool, Option<SystemTime>) {
         (self.changed_at, !self.is_undone, self.issued_until())
     }

@@ -11,14 +11,10 @@ use crate::base::reporting::ShellQuoted;
 use crate::base::{HasReason, Reason};
 use crate::cluster::{shortened_in_any_pool, smallest_unit_key};
 use crate::inject::AdmissionRequest;
-use crate::kubernetes::{
-    CHART_ANNOTATION, RETENTION_VALUES_ANNOTATION, RETENTION_VARIABLES_ANNOTATION, annotation, annotation_lists,
-};
+use crate::kubernetes::{CHART_ANNOTATION, RETENTION_VALUES_ANNOTATION, RETENTION_VARIABLES_ANNOTATION, annotation};
 use crate::manifest::{InjectionRefusal, parse_settings};
 
 const GUIDE: &str = "docs/deploy-from-git.md#undo-a-change";
-
-const HOOK_ANNOTATION: &str = "helm.sh/hook";
 
 /// Helm adds it to the objects that it applies, except to hooks.
 const RELEASE_ANNOTATION: &str = "meta.helm.sh/release-name";
@@ -45,11 +41,6 @@ fn advice(request: &AdmissionRequest, reason: Reason) -> Option<String> {
     let restore = format!(
         "`helm rollback {release} REVISION -n {namespace} --no-hooks`, with the last revision whose settings were admitted"
     );
-
-    // The revisions of the charts up to 0.6.0 have this hook.
-    if annotation_lists(object, HOOK_ANNOTATION, "pre-rollback") {
-        return Some(format!("If this was a rollback, the release is now locked. To unlock it, run {restore}"));
-    }
 
     // In an upgrade, the hook would have got this refusal.
     if !is_of_helm {

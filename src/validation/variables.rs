@@ -100,7 +100,7 @@ fn next_env(stored: &[Value], config_map: &Value, stateful_set: &str) -> Vec<Val
         let known = stored.iter().rfind(|variable| text(variable, "name") == Some(name));
         env.push(match (values.get(&format!("{stateful_set}/{name}")), known) {
             (Some(Some(value)), _) => json!({"name": name, "value": value}),
-            // The chart of 0.6.0 announces no values.
+            // A stored ConfigMap may announce no values.
             (None, Some(known)) => known.clone(),
             (Some(None), _) | (None, None) => json!({"name": name, "valueFrom": {}}),
         });

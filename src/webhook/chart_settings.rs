@@ -67,7 +67,7 @@ pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
             Some(found) => {
                 found == chart && (running.contains(other) || annotation(&stored, STOPPED_ANNOTATION).is_some())
             }
-            // The chart of 0.3.0 does not set the annotation.
+            // A stored ConfigMap may lack the annotation.
             None => !stored.is_null() && running.contains(other),
         };
         if is_replaced {

@@ -166,8 +166,7 @@ async fn query_agent(agent: SocketAddr) -> Result<Option<(SocketAddr, LogEnds)>,
         Ok(report) if report.nodes.is_empty() => Ok(None),
         Ok(report) => Ok(Some((agent, report))),
         Err(error) => {
-            let message =
-                format!("the agent at {agent} does not report them; it may be older than 0.4.0, or unreachable");
+            let message = format!("the agent at {agent} does not report them; it may be unreachable");
             Err(ReportedError::retryable(error.reason(), message))
         }
     }

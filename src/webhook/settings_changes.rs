@@ -13,8 +13,8 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PoolVariables, PropertyLine};
 use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult, variable_lines};
 use crate::kubernetes::{
-    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, TENANT_PAGE_SIZE, annotation,
-    annotation_lists,
+    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, TENANT_PAGE_SIZE,
+    annotation, annotation_lists,
 };
 use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
@@ -22,7 +22,7 @@ use crate::validation::{ProposedChange, RunningRevisions, StoredObjects};
 use crate::webhook::state_keeper::COPY_INTERVAL;
 use crate::webhook::whole_stateful_set;
 use crate::workloads::{Pod, StatefulSet};
-use crate::{manifest, state, validation};
+use crate::{cluster, manifest, state, validation};
 
 pub(crate) struct SettingsChange<'a, F> {
     pub api: &'a ApiClient,
@@ -73,7 +73,14 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     async fn check_change(&self, before: &Value, after: &Value) -> Result<Vec<String>, InjectionRefusal> {
         let namespace = &self.request.namespace;
         let mut warnings = Vec::new();
-        let Ok(cluster) = manifest::parse_settings(before) else { return Ok(warnings) };
+        let Some(stored) = manifest::settings_text(before) else { return Ok(warnings) };
+        let parsed = cluster::parse_settings(SETTINGS_KEY, stored.as_bytes()).ok();
+        let Some(cluster) = parsed.or_else(|| cluster::parse_known_settings(stored.as_bytes())) else {
+            // A refusal would also keep out the change that corrects them.
+            let message = "the former settings cannot be read, so this change was not checked; compare retention and \
+                           clusterId yourself. init still guards the disks";
+            return Ok(vec![Reason::ChangeNeedsCare.with_message(message)]);
+        };
         if !after.is_null() {
             let now = manifest::parse_settings(after)?;
             let variables = self.read_variables(&cluster, &now, [before, after]).await?;

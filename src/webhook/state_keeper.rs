@@ -1,6 +1,6 @@
 //! Keeps the records of each cluster in kraftlet's state ([`crate::state`]).
 //!
-//! The plugin of 0.2.0 writes them only beside the settings, and a person may have deleted the state. So the webhook
+//! Their copies beside the settings are the backup of the state, which a person may have deleted. So the webhook
 //! copies them at an interval. It copies only from ConfigMaps that pods use, and never from a review, which any pod can
 //! send.
 //!

@@ -379,7 +379,7 @@ async fn clock_of_the_agent_changes_no_result() {
 async fn clock_of_another_replica_changes_no_result() {
     let (port, _agent) = start_agent(json!([])).await;
     for clock_offset_s in [-3600, 0, 3600] {
-        // Replicas of 0.2.0 write no uid.
+        // An entry may have no uid.
         for (uid, is_refused) in [(Some("events-1"), true), (None, true), (Some("of-a-former-pod"), false)] {
             let at = time_from_now(clock_offset_s);
             let stop = json!({

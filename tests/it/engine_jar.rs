@@ -11,8 +11,8 @@ use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, tex
 
 const SOURCE_FOLDER: &str = "images/ssl-engine";
 
-/// The path of `CLASSPATH` in injected manifests, and the deprecated one.
-const INSTALLED_JARS: [&str; 2] = ["pods/demo-0/run/ssl-engine.jar", "pods/demo-0/run/engine/ssl-engine.jar"];
+/// The path of `CLASSPATH` in injected manifests.
+const INSTALLED_JAR: &str = "pods/demo-0/run/ssl-engine.jar";
 
 fn committed_jar() -> Vec<u8> {
     fs::read(Path::new(SOURCE_FOLDER).join("ssl-engine.jar")).unwrap()
@@ -52,9 +52,7 @@ fn init_installs_the_built_in_jar_or_the_given_one() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     let check = |arguments: &[&str], variables: &[(&str, &str)], want: &[u8]| {
         assert_exit(&cluster.run(arguments, variables), 0, &[]);
-        for path in INSTALLED_JARS {
-            assert!(fs::read(cluster.path(path)).unwrap() == want, "{path} after {arguments:?} with {variables:?}");
-        }
+        assert!(fs::read(cluster.path(INSTALLED_JAR)).unwrap() == want, "after {arguments:?} with {variables:?}");
     };
     let own = b"PK\x03\x04 and so on";
     fs::write(cluster.path("own.jar"), own).unwrap();
@@ -77,17 +75,6 @@ fn doctor_compares_with_the_built_in_jar_or_the_given_one() {
     assert!(report(&[]).contains("EngineJarMismatch"));
     assert!(!report(&["--engine-jar", "own.jar"]).contains("EngineJarMismatch"));
     assert!(report(&["--engine-jar", "none.jar"]).contains("this kraftlet release: cannot read none.jar"));
-}
-
-#[test]
-fn deprecated_jar_counts_only_in_an_older_run_folder() {
-    let cluster = LocalCluster::new(&["--replicas", "1"]);
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
-    for (removed, is_missing) in [("ssl-engine.jar", true), ("accepted-settings.json", false)] {
-        fs::remove_file(cluster.path("pods/demo-0/run").join(removed)).unwrap();
-        let report = text(&cluster.run(&["doctor", "--output", "json"], &[POD_VARIABLE]).stdout);
-        assert_eq!(report.contains("EngineJarMissing"), is_missing, "{report}");
-    }
 }
 
 #[test]

@@ -317,7 +317,7 @@ fn order_in_an_unknown_state_is_not_done() {
         let responses =
             [("/v1/renew", (202, json!({"order": 1}))), ("/v1/orders/1", (200, order(state, "Newer", "text")))];
         proxied.agents.lock().unwrap().get_mut("events-0").unwrap().extend(responses);
-        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "renew --pod events-0 --wait --timeout 1s");
+        let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "renew events-0 --wait --timeout 1s");
         assert!(code == want_code && format!("{printed}{failed}").contains(want), "{state}: {printed}{failed}");
     }
 }
@@ -331,11 +331,9 @@ fn pods_are_selected_as_in_kubectl() {
         ("restart --dry-run sts/logs", 64, "error: cluster events has no statefulset/logs; it has the pods events-0, "),
         ("restart --dry-run events-0 -l role=broker", 64, "error: the argument '[POD]...' cannot be used with"),
         ("restart --dry-run --selector=", 64, "error: invalid value '' for '--selector <LABELS>': want labels"),
-        ("restart --dry-run --pod events-0", 0, "events-0: can stop now\n"),
-        ("restart --dry-run --pod events-0 --pod events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
-        ("restart --dry-run --pod", 64, "error: a value is required for '--pod <POD>'"),
-        ("renew --pod events-7", 64, "error: cluster events has no pod/events-7"),
-        ("renew --all --pod events-0", 64, "error: the argument '--all' cannot be used with"),
+        ("restart --dry-run events-0", 0, "events-0: can stop now\n"),
+        ("restart --dry-run events-0 events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
+        ("renew events-7", 64, "error: cluster events has no pod/events-7"),
         ("explain", 64, "error: the following required arguments were not provided"),
         ("renew --all events-0", 64, "error: the argument '--all' cannot be used with"),
     ] {
@@ -603,7 +601,6 @@ fn explain_renders_the_properties_of_a_pod() {
         printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these lines."),
         "{printed}"
     );
-    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain --pod events-1").1, printed);
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "explain events-1").0, 64);
 }

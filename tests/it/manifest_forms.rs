@@ -45,10 +45,13 @@ fn every_encoding_gives_the_same_text() {
 }
 
 #[test]
-fn latin_1_is_read_with_a_warning() {
-    let (code, output, notes) = run(&INJECT, [b"# caf\xe9\n", MANIFEST.as_bytes()].concat());
-    assert_eq!((code, output), (0, format!("# caf\u{fffd}\n{INJECTED}")));
-    assert!(notes.starts_with("warning: -: the text is not valid UTF-8 at line 1, column 6"), "{notes}");
+fn latin_1_is_refused_and_not_damaged() {
+    let config_map = b"---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {city: Z\xfcrich}}\n";
+    for command in [&INJECT[..], &["uninject"]] {
+        let (code, output, notes) = run(command, [MANIFEST.as_bytes(), config_map].concat());
+        assert_eq!((code, output.as_str()), (2, ""));
+        assert!(notes.contains("an invalid byte at line") && notes.contains("saved as UTF-8"), "{notes}");
+    }
 }
 
 #[test]

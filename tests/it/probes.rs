@@ -361,7 +361,7 @@ fn restarted_peer_is_found_on_the_next_port() {
 }
 
 #[test]
-fn only_a_stop_is_taken_from_a_peer_without_tls() {
+fn nothing_is_taken_from_a_peer_without_tls() {
     let ca = TestCa::new();
     let (publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
     let (orders, _taken) = mpsc::channel(1);
@@ -376,9 +376,9 @@ fn only_a_stop_is_taken_from_a_peer_without_tls() {
         };
         assert_eq!(fetch().await, Err(Reason::AgentNotAuthenticated));
         publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop = Some(stop_released_at(None)));
-        assert_eq!(fetch().await, Ok((PeerShutdownPhase::Announced, None)));
+        assert_eq!(fetch().await, Err(Reason::AgentNotAuthenticated));
         assert!(agent_api::fetch_peer_certificates(&target, deadline).await.is_err());
-        // A peer with a certificate of another CA is not queried again without TLS.
+        // Nor from a peer with a certificate of another CA.
         serve_tls.send_replace(Some(TestCa::new().server_without_client_auth()));
         assert_eq!(fetch().await, Err(Reason::AgentNotAuthenticated));
     }));
@@ -406,52 +406,5 @@ fn other_pods_cannot_announce_or_end_a_stop() {
         publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop = Some(stop_released_at(Some(SystemTime::now()))));
         let answer = hook.await.unwrap();
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    }));
-}
-
-/// What the kubelet sends for the preStop hook of 3f19185.
-async fn call_deprecated_prestop(read: SocketAddr) -> String {
-    send(read, request("GET", "/v1/prestop", "x-kraftlet: prestop\r\n", "")).await
-}
-
-#[test]
-fn deprecated_prestop_waits_and_announces_nothing() {
-    let (publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
-    let (orders, _taken) = mpsc::channel(1);
-    let serving = serving(snapshots, orders);
-    let stops = Arc::clone(&serving.prestop_calls);
-    let observe = |blockers| {
-        let stop = StopDecision { blockers, ..stoppable_snapshot().stop.unwrap() };
-        publish.send_modify(|snapshot| Arc::make_mut(snapshot).stop = Some(stop));
-    };
-    run(with_agent(serving, async |address, _| {
-        let mut calls: JoinSet<_> = (0..MAX_WAITING_PER_SOURCE + 3).map(|_| call_deprecated_prestop(address)).collect();
-        // These refusals show that the other calls wait, although the check before them has found no blocker.
-        for _ in 0..3 {
-            let answer = calls.join_next().await.unwrap().unwrap();
-            assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("RequestLimitExceeded"), "{answer}");
-        }
-        observe(vec![StopFinding::new(Reason::PeerStopping, "node 1 is stopping")]);
-        assert!(probe(address, "/v1/status").await.starts_with("200 "));
-        assert!(call_deprecated_prestop(address).await.starts_with("HTTP/1.1 503"), "a call has ended");
-        observe(Vec::new());
-        for answer in calls.join_all().await {
-            assert!(answer.contains("\"safe\": true") && answer.contains("\"sentence\": \"this node may"), "{answer}");
-        }
-        assert!(timeout(Duration::ZERO, stops.notified()).await.is_err(), "a stop was announced");
-    }));
-}
-
-#[test]
-fn deprecated_prestop_has_a_timeout() {
-    let (_publish, snapshots) = watch::channel(Arc::new(healthy_snapshot("demo-0")));
-    let (orders, _taken) = mpsc::channel(1);
-    let serving = AgentServerContext { max_prestop_wait: SHORT_TIMEOUT, ..serving(snapshots, orders) };
-    run(with_agent(serving, async |address, _| {
-        // One more than may wait at a time: each call frees its place.
-        for _ in 0..=MAX_WAITING_PER_SOURCE {
-            let answer = call_deprecated_prestop(address).await;
-            assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("not resolved: QuorumMajority"), "{answer}");
-        }
     }));
 }

@@ -25,7 +25,6 @@ fn a_second_init_changes_nothing() {
             "run/accepted-settings.json",
             "run/client.properties",
             "run/controller-tools.properties",
-            "run/engine/ssl-engine.jar",
             "run/kafka",
             "run/log4j.properties",
             "run/log4j2.properties",
@@ -75,7 +74,7 @@ fn unreadable_settings_are_refused_with_one_message() {
     let cluster = LocalCluster::new(&[]);
     let file = cluster.path("cluster.yaml");
     for (bytes, want) in [
-        (b"a: \xff".to_vec(), "1:4: the text is not valid UTF-8"),
+        (b"a: \xff".to_vec(), "the text has an invalid byte at line 1, column 4"),
         (vec![b'#'; 5_000_000], "want at most 262144"),
         (b"a: &a [1]\nb: [*a, *a]\n".to_vec(), "1:7: anchors and aliases are not supported; write the value out"),
         (b"- 1\n".to_vec(), "the settings is a list; want a mapping"),
@@ -442,7 +441,7 @@ fn flags_of_new_cluster_are_used_or_refused() {
     let run = |line: &str| cluster.run(&Vec::from_iter(format!("new-cluster {line}").split(' ')), &[]);
     assert!(text(&run("-o all --lifetime 7d").stdout).contains("lifetime: \"7d\"\n"));
     assert_exit(&run("--source secret --lifetime 7d"), 64, &["--lifetime has no effect"]);
-    assert_exit(&run("--controllers 5"), 0, &["want --mode dedicated"]);
+    assert_exit(&run("--controllers 5"), 64, &["want --mode dedicated"]);
 }
 
 #[test]

@@ -44,6 +44,25 @@ async fn only_an_added_invalid_value_is_refused() {
 }
 
 #[tokio::test]
+async fn unknown_key_in_former_settings_skips_no_check() {
+    let old = format!("later: {{a: 1}}\n{}", all(MONTH));
+    assert_refused(&old, "", &format!("write `{MONTH}`")).await;
+    let with_id = |settings: &str, id: &str| format!("{settings}\nclusterId: {id}\nformed: true");
+    let other_id = with_id(&all(MONTH), "JEXY6aqzQY-32P5TStzaFg");
+    assert_refused(&with_id(&old, "q0vKzSbHQm6oXGrJv8mYmA"), &other_id, "ClusterIdChanged").await;
+    assert_eq!(commit(&old, &all(MONTH)).await.unwrap().concat(), warnings(MONTH, MONTH).await);
+}
+
+#[tokio::test]
+async fn change_of_unreadable_settings_has_a_warning() {
+    let not_yaml = json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": "a: ["}});
+    for old in [config_map(&format!("{}\nreload: later", all(MONTH))), not_yaml] {
+        let found = update(&old, &config_map(""), Some(true)).await.unwrap().concat();
+        assert!(found.contains("the former settings cannot be read, so this change was not checked"), "{found}");
+    }
+}
+
+#[tokio::test]
 async fn retention_is_not_dropped_without_a_new_one() {
     let both = "PropertiesUnused,RetentionDropped";
     for (new, reasons) in [
@@ -181,7 +200,6 @@ async fn refused_rollback_names_a_command_of_helm() {
         (of_release, "events", "num.partitions: 2", Some(complete)),
         (of_release, "events", "log.retention.bytes: 5000000", Some(restore)),
         (of_release, "events", "message.max.bytes: 10MB", Some(restore)),
-        ("helm.sh/hook", "pre-upgrade,pre-rollback", "", Some(restore)),
         ("helm.sh/hook", "pre-upgrade", "", None),
     ] {
         let mut new = config_map(&all(lines));

@@ -10,10 +10,6 @@ use std::process::Command;
 
 use kraftlet::base::{NamedEnum, Reason};
 use kraftlet::cluster::CHANGE_RULES;
-use kraftlet::deprecated::{
-    DOCTOR_KEYS, METRICS, OLD_RENEW_KEY, ORDER_KEYS, PRESTOP_HEADER_VALUE, REASONS, RENEW_KEY, RenamedKey,
-    RenamedMetric, STATUS_KEYS, STOP_KEYS,
-};
 use kraftlet::kubernetes::POD_ANNOTATIONS;
 use serde_json::{Value, json};
 
@@ -237,38 +233,6 @@ fn metrics_are_in_the_reference() {
                 no sample.\n\n\
                 | metric | type | labels | meaning |\n|---|---|---|---|\n";
     check_page("metrics", &(head.to_owned() + &rows.into_values().collect::<String>()));
-}
-
-#[test]
-fn deprecated_names_are_in_the_reference() {
-    let metric_row = |metric: &RenamedMetric| {
-        let label = metric.old_state_label.map(|label| format!(" with the label `{label}`")).unwrap_or_default();
-        format!("| `{}`{label} | `{}` |\n", metric.old, metric.current)
-    };
-    let documents = [("status", STATUS_KEYS), ("order", ORDER_KEYS), ("stop", STOP_KEYS), ("doctor", DOCTOR_KEYS)];
-    let keys: String = documents.iter().map(|(document, keys)| key_rows(document, keys, "", "")).collect();
-    let reasons = REASONS.map(|(old, reason)| format!("| `{old}` | `{reason}` |\n")).concat();
-    let page = include_str!("../fixtures/deprecated.md.in")
-        .replace("@OLD_KEY@", OLD_RENEW_KEY)
-        .replace("@CURRENT_KEY@", RENEW_KEY)
-        .replace("@HEADER_VALUE@", PRESTOP_HEADER_VALUE)
-        .replace("@METRICS@\n", &METRICS.iter().map(metric_row).collect::<String>())
-        .replace("@KEYS@\n", &keys)
-        .replace("@REASONS@\n", &reasons);
-    check_page("deprecated", &page);
-}
-
-/// A row for each renamed key, each followed by the rows of the keys in its value.
-fn key_rows(document: &str, keys: &[RenamedKey], old_prefix: &str, current_prefix: &str) -> String {
-    let mut rows = String::new();
-    for key in keys {
-        let parent = if key.parent.is_empty() { String::new() } else { format!(".{}", key.parent) };
-        let old = format!("{old_prefix}{parent}.{}", key.old);
-        let current = format!("{current_prefix}{parent}.{}", key.current);
-        rows += &format!("| {document} | `{old}` | `{current}` |\n");
-        rows += &key_rows(document, key.inside, &old, &current);
-    }
-    rows
 }
 
 /// Checks the file and the heading of each link between the documents.

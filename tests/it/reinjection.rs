@@ -16,13 +16,9 @@ fn fixture(name: &str) -> String {
     fs::read_to_string(format!("tests/fixtures/inject/releases/{name}.yaml")).unwrap()
 }
 
-/// Each manifest, with its injection by each release.
+/// Each manifest, with its injection by the last release.
 fn released_injections() -> Vec<(String, String)> {
-    let of_release = |release| ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.{release}"))));
-    ["3f19185", "5609f74", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]
-        .into_iter()
-        .flat_map(of_release)
-        .collect()
+    ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.0.8.0")))).into()
 }
 
 /// The template after the webhook has admitted a pod of it, and the warnings. `manifest` has the settings.
@@ -70,14 +66,6 @@ fn uninject_removes_the_injection_of_each_release() {
     for (manifest, released) in released_injections() {
         assert_eq!(uninjected(&released), uninjected(&injected(&manifest)));
     }
-    // 5609f74 added its path to that of 3f19185.
-    let old_jar = "/run/kraftlet/engine/ssl-engine.jar";
-    let both =
-        replaced(&fixture("managed.3f19185"), old_jar, &format!("/run/kraftlet/ssl-engine.jar:{old_jar}:/x.jar"));
-    assert_eq!(
-        template(&uninjected(&both))["spec"]["containers"][0]["env"],
-        json!([{"name": "CLASSPATH", "value": "/x.jar"}])
-    );
 }
 
 #[test]
@@ -102,8 +90,10 @@ fn webhook_replaces_an_earlier_injection_with_its_image() {
 fn hook_and_arguments_change_only_with_the_image() {
     let manifest = fixture("managed");
     let fresh = template(&injected(&manifest));
-    let other_hook = with_version(&fixture("managed.3f19185"), VERSION);
-    let mut other_arguments = with_version(&fixture("managed.5609f74"), VERSION);
+    let mut other_hook = with_version(&fixture("managed.0.8.0"), VERSION);
+    other_hook["spec"]["containers"][0]["lifecycle"]["preStop"] =
+        json!({"exec": {"command": ["/call", "/v1/prestop"]}});
+    let mut other_arguments = with_version(&fixture("managed.0.8.0"), VERSION);
     other_arguments["spec"]["initContainers"][0]["args"] = json!(["prepare"]);
     for other_build in [other_hook, other_arguments] {
         assert_eq!(admitted(&other_build, &manifest).0, fresh);
@@ -164,13 +154,11 @@ fn additions_of_the_user_are_kept_in_their_order() {
         text
     };
     let want = template(&add(&injected(&fixture("managed"))));
-    for release in ["managed.3f19185", "managed.5609f74"] {
-        let changed = add(&fixture(release));
-        let again = injected(&changed);
-        assert_eq!(template(&again), want);
-        assert!(again.contains("name: kraftlet # ours\n"), "{again}");
-        assert_eq!(admitted(&with_version(&changed, "0.0.9"), &changed).0, want);
-    }
+    let changed = add(&fixture("managed.0.8.0"));
+    let again = injected(&changed);
+    assert_eq!(template(&again), want);
+    assert!(again.contains("name: kraftlet # ours\n"), "{again}");
+    assert_eq!(admitted(&with_version(&changed, "0.0.9"), &changed).0, want);
 }
 
 #[test]
@@ -213,7 +201,7 @@ fn signer_ca_remains_if_no_other_is_given() {
 #[test]
 fn injected_stateful_set_gets_no_policy() {
     let inputs = ManifestInputs::default();
-    let (changes, warnings) = inject::plan_policies(&[&fixture("managed.3f19185")], &inputs).remove(0).unwrap();
+    let (changes, warnings) = inject::plan_policies(&[&fixture("managed.0.8.0")], &inputs).remove(0).unwrap();
     assert!(changes.is_empty() && warnings.concat().contains("no policy is created"), "{warnings:?}");
 }
 

@@ -118,9 +118,8 @@ fn disk_is_kept_while_no_agent_reports_the_copies() {
     set_copies(&proxied, 503, json!({"reason": "QuorumLeaderless", "message": "no controller responds as the leader"}));
     let printed = replace(&proxied, "events-1 --confirm --timeout 1s", 1);
     assert!(printed.contains("[QuorumLeaderless] [ReplacementBlocked]"), "{printed}");
-    // An agent of 0.2.0 responds like this.
     set_copies(&proxied, 400, json!({"reason": "OrderInvalid", "message": "the request is not one of a recovery"}));
-    assert!(replace(&proxied, "events-1 --confirm", 2).contains("kraftlet 0.3.0 or newer"));
+    assert!(replace(&proxied, "events-1 --confirm", 2).contains("no agent reports the copies"));
     assert_eq!(*proxied.deletions.lock().unwrap(), []);
 }
 

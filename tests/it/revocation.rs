@@ -90,9 +90,9 @@ fn serials_in(value: &Value) -> Vec<String> {
     RevocationList::parse(text.as_bytes()).unwrap().entries().map(|entry| entry.serial.to_string()).collect()
 }
 
-fn set_earlier_release(proxied: &FakeCluster, pod: &str) {
-    let not_found = (404, json!({"reason": "PathNotFound", "message": "there is no such path"}));
-    set_response(proxied, pod, &[CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH], not_found);
+fn set_without_engine(proxied: &FakeCluster, pod: &str) {
+    let refusal = (503, json!({"reason": "EngineNotUsed", "message": "the agent is attached"}));
+    set_response(proxied, pod, &[CLIENTS_PATH, REVOCATIONS_PATH, REVOKE_PATH], refusal);
 }
 
 #[test]
@@ -102,9 +102,9 @@ fn clients_are_merged_and_their_names_stay_text() {
     let mut hostile = proxied.agents.lock().unwrap()["events-0"][CLIENTS_PATH].1.clone();
     hostile["clients"][0]["certificate"]["subject"] = json!("CN=a\u{1b}]0;title\u{7}\nb\u{202e}");
     set_response(&proxied, "events-0", &[CLIENTS_PATH], (200, hostile));
-    set_earlier_release(&proxied, "events-1");
+    set_without_engine(&proxied, "events-1");
     for line in ["clients", "clients --output json"] {
-        check(&proxied, line, 2, &["CN=a ]0;title b", "events-1: its agent is of an earlier release"]);
+        check(&proxied, line, 2, &["CN=a ]0;title b", "events-1: the agent is attached"]);
     }
 }
 
@@ -151,8 +151,8 @@ fn nodes_that_do_not_confirm_are_named() {
     let line = "revoke --serial 1a --timeout 1s";
     check(&proxied, line, 1, &["1 of 2 nodes", "events-1 has not confirmed: the engine has an older list"]);
     check(&proxied, "revoke --list", 1, &["1/2"]);
-    set_earlier_release(&proxied, "events-1");
-    check(&proxied, line, 2, &["1 of 2 nodes", "earlier release", "[EngineNotUsed]"]);
+    set_without_engine(&proxied, "events-1");
+    check(&proxied, line, 2, &["1 of 2 nodes", "the agent is attached", "[EngineNotUsed]"]);
 }
 
 #[test]

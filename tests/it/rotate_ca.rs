@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use kraftlet::base::reporting::BoundedText;
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
 use kraftlet::state::{
@@ -27,7 +28,7 @@ fn set_settings(proxied: &FakeCluster, source: &str, replicas: u32) {
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
 }
 
-/// Two nodes with one CA of the signer. Their agents are of a release that lists no clients.
+/// Two nodes with one CA of the signer. Their agents list no clients.
 pub(crate) fn cluster_of_signer() -> FakeCluster {
     let proxied = cluster();
     set_settings(&proxied, "{signer: {}}", 2);
@@ -40,6 +41,7 @@ pub(crate) fn cluster_of_signer() -> FakeCluster {
     for pod in ["events-0", "events-1"] {
         let mut snapshot = snapshot_of(&proxied, pod);
         snapshot.certificates[0].trust.anchors = vec![AnchorSnapshot::new(ca.certificate())];
+        snapshot.agent.version = BoundedText::new("0.8.0");
         set_agent_status(&proxied, &snapshot);
         let not_found = (404, json!({"reason": "PathNotFound", "message": "no such path"}));
         proxied.agents.lock().unwrap().get_mut(pod).unwrap().insert("/v1/clients", not_found);
@@ -70,6 +72,37 @@ fn dry_run_changes_nothing_and_names_what_is_unknown() {
         assert!(printed.contains(line), "{printed}");
     }
     assert_eq!(rotate_annotation(&proxied), Value::Null);
+}
+
+#[test]
+fn agent_of_an_unsupported_release_is_refused_with_the_step() {
+    let proxied = cluster_of_signer();
+    let secret = proxied.objects.get(SECRET);
+    let status = json!(snapshot_of(&proxied, "events-1"));
+    let set_version = |version: Value| {
+        let mut status = status.clone();
+        status["agent"]["version"] = version;
+        proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/status", (200, status));
+    };
+    for (version, want) in [
+        (json!("0.7.0"), "events-1 has the agent 0.7.0; want 0.8.0 or later"),
+        (json!("unknown"), "events-1 has the agent unknown"),
+        (json!([]), "events-1 has an agent whose status cannot be read"),
+    ] {
+        set_version(version);
+        for line in ["rotate-ca", "rotate-ca --lock-out all", "rotate-ca --to own"] {
+            let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+            let names_step = failed.contains("kubectl kraftlet restart --cluster events");
+            assert!(code == 2 && names_step && failed.contains(want), "{line}: {failed}");
+        }
+    }
+    assert_eq!(proxied.objects.get(SECRET), secret);
+
+    // A restart is the way out, so it has no such check.
+    set_version(json!("0.7.0"));
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run events-1").0, 0);
+    set_version(json!("0.10.0"));
+    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").0, 0);
 }
 
 #[test]
@@ -215,8 +248,6 @@ fn own_ca_is_checked_before_anything_changes() {
         let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rotate-ca --to own{flags}"));
         assert!(code == want_code && format!("{printed}{failed}").contains(want), "{printed}{failed}");
     };
-    check("", 2, "a signer before 0.5.0");
-
     proxied.objects.edit(TRUST, |trust| trust["data"]["events.ca-revision"] = json!("1.0.."));
     check("", 2, "Secret cas/own does not exist");
 

@@ -7,14 +7,13 @@ use kraftlet::node;
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
 /// The same text with other line ends, marks and encodings.
-fn saved_forms(clean: &str) -> [Vec<u8>; 5] {
+fn saved_forms(clean: &str) -> [Vec<u8>; 4] {
     let windows = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
     [
         clean.replace('\n', " \t\n").into_bytes(),
         windows.clone().into_bytes(),
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        clean.encode_utf16().flat_map(u16::to_le_bytes).collect(),
     ]
 }
 
@@ -37,6 +36,32 @@ fn saved_settings_and_properties_equal_clean_ones() {
         }
     }
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+}
+
+#[test]
+fn text_with_nul_is_refused() {
+    for file in ["cluster.yaml", "properties/all.properties"] {
+        let cluster = LocalCluster::new(&["--replicas", "1"]);
+        fs::create_dir(cluster.path("properties")).unwrap();
+        fs::write(cluster.path("properties/all.properties"), "log.retention.ms=-1\n").unwrap();
+        let clean = fs::read_to_string(cluster.path(file)).unwrap();
+        let utf_16: Vec<u8> = clean.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf_32 = format!("\u{feff}{clean}").chars().map(u32::from).flat_map(u32::to_le_bytes).collect();
+        for bytes in [utf_16, utf_32] {
+            fs::write(cluster.path(file), bytes).unwrap();
+            assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &[file, "a NUL", "saved as UTF-8"]);
+        }
+    }
+}
+
+#[test]
+fn properties_in_latin_1_are_read_as_kafka_does() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    fs::create_dir(cluster.path("properties")).unwrap();
+    fs::write(cluster.path("properties/all.properties"), b"# caf\xe9\na.b=Z\xfcrich\n").unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
+    assert!(written.to_lowercase().contains("a.b=z\\u00fcrich\n"), "{written}");
 }
 
 #[test]

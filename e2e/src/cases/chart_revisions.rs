@@ -24,7 +24,7 @@ const HELM: KubernetesRelease = KubernetesRelease::V1_34;
 
 const POOLS: &str = "pools: [{name: c, roles: [controller], nodeIds: {first: 1000}}, {name: b, roles: [broker]}]";
 
-/// Values, and the revisions that the chart of 0.3.0 gives both pools.
+/// Values, and the revisions that the released charts give both pools.
 const RELEASED: &[(&str, [&str; 2])] = &[
     ("", ["ff8dbf2475f6", "1fd22d2bdc69"]),
     (

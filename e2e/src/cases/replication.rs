@@ -13,7 +13,6 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::java_client::KafkaClient;
 use crate::kraftlet_client::KraftletClient;
 use crate::process::output_of;
-use crate::testbed::earlier_release::EarlierRelease;
 use crate::wait;
 
 /// A broker and the only controller. It is the leader of all partitions after the other one has restarted.
@@ -31,9 +30,6 @@ const SETTINGS: &str = "properties:\n  all: {allow.everyone.if.no.acl.found: 'tr
                         broker: {replica.fetch.max.bytes: 1024, auto.leader.rebalance.enable: 'false'}\n";
 
 const NO_SUPER_USERS: &str = "super.users=User:nobody\n";
-
-/// Its agent takes a hidden topic for one that does not exist.
-const EARLIER_COMMIT: &str = "5609f74";
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = |release: &'static str| {
@@ -82,7 +78,6 @@ fn hidden_topic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
         let topics = client.topics(&node.listener_at(9091)?)?;
         wait::holds(topics.is_empty(), || topics.join("; "))
     })?;
-    earlier_agent_is_blind(context, cluster)?;
     cluster.start_sidecars()?;
     let output = expect_reasons(context, cluster, &["PartitionsNotAuthorized"], &[])?;
     let cause = "User:CN=demo-node, or the name that Kafka maps it to, needs the ACL Describe on the topics";
@@ -95,18 +90,6 @@ fn hidden_topic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<
     change_acl(context, cluster, &["--remove", "--force"])?;
     expect_reasons(context, cluster, &[], &["PartitionsNotAuthorized"])?;
     context.eventually("the broker is safe to stop", || agent.check_response_contains(SAFE_TO_STOP, "\"safe\": true"))
-}
-
-/// The negative control.
-fn earlier_agent_is_blind(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    let earlier = EarlierRelease::build(&context.testbed.cache, EARLIER_COMMIT, &context.folder.join("build.log"))?;
-    let current = std::mem::replace(&mut cluster.programs.kraftlet, earlier.kraftlet);
-    cluster.start_sidecar(BROKER)?;
-    cluster.programs.kraftlet = current;
-    context.eventually("the agent of the earlier release reports the broker as safe to stop", || {
-        cluster.node(BROKER)?.agent()?.check_response_contains(SAFE_TO_STOP, "\"safe\": true")
-    })?;
-    cluster.node_mut(BROKER)?.sidecar.stop()
 }
 
 /// Adds or removes an ACL for another user. While the topic has one, the nodes may not describe it.

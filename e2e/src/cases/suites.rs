@@ -60,21 +60,14 @@ const PACKAGING: &[&str] = &[
     "source/dockerfile",
     "install/",
     "kafka/strangers",
-    "kubernetes/upgrade-from-release/",
 ];
 
 const BENCHMARKS: &[&str] =
     &["bench/", "build/benchmarks", "kubernetes/attacked", "kubernetes/fleet", "kubernetes/hundred-brokers"];
 
 /// `source/tests` has the same simulations with fewer seeds. The others run only programs that do not change: earlier
-/// releases of Kafka and of kraftlet.
-const FULL_SIZE: &[&str] = &[
-    "source/simulations",
-    "java/golden-files/",
-    "java/config-names/",
-    "kafka/retention/4.4.0/control",
-    "kafka/retention/3.8.0/control",
-];
+/// releases of Kafka.
+const FULL_SIZE: &[&str] = &["source/simulations", "java/golden-files/", "java/config-names/"];
 
 const ON_REQUEST: &[&str] = &[
     "bench/drain",

@@ -664,10 +664,8 @@ groups:
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookslow
 
-  # A webhook before 0.4.0 reports only the end of its leaf.
   - alert: KraftletWebhookCertificateExpiresSoon
-    expr: |
-      (kraftlet_webhook_certificate_warning_timestamp_seconds or kraftlet_webhook_certificate_not_after_timestamp_seconds - 2 * 86400) < time()
+    expr: kraftlet_webhook_certificate_warning_timestamp_seconds < time()
     for: 15m
     labels: {severity: warning}
     annotations:

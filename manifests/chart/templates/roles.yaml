@@ -51,7 +51,7 @@ rules:
 ---
 # The first release kept the CAs in kraftlet-system. The signer copies each of them to kraftlet-ca when it is first needed.
 # RBAC cannot select their names, which are those of the clusters. The signer cannot list or write Secrets here.
-# docs/reference/older-releases.md shows how to remove this permission.
+# docs/reference/backups.md shows how to remove this permission.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

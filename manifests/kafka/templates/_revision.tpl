@@ -34,12 +34,3 @@ Any change to the form of the hashed value restarts the pods of all releases.
 {{-   end }}
 {{-   list $needed (sortAlpha $controllerPools) (min $brokers 3) | toJson | sha256sum | trunc 12 }}
 {{- end }}
-
-{{- /* Prints "true" if the StatefulSet .name has this .revision and no readiness probe, as the charts before 0.6.0 render it. Its pods
-have the probe from the webhook, so the template gets it only when the settings restart them anyway. */ -}}
-{{- define "kraftlet.kafka.defersProbe" }}
-  {{- with (lookup "apps/v1" "StatefulSet" .namespace .name).spec }}
-    {{- $isSame := eq (dig "metadata" "annotations" "kraftlet.dev/settings-revision" "" .template) $.revision }}
-    {{- if and $isSame (not (first .template.spec.containers).readinessProbe) }}true{{ end }}
-  {{- end }}
-{{- end }}

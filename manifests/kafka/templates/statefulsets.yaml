@@ -80,14 +80,12 @@ spec:
           {{- toYaml .resources | nindent 10 }}
         securityContext:
           {{- mergeOverwrite (include "kraftlet.kafka.securityContext" . | fromYaml) (omit .securityContext "enabled") | toYaml | nindent 10 }}
-        {{- if or $timing (not (include "kraftlet.kafka.defersProbe" (dict "namespace" $.Release.Namespace "name" .statefulSet "revision" $revision))) }}
         # The sidecar serves it. Policies that require a probe check the StatefulSet too.
         readinessProbe:
           httpGet:
             path: /readyz
             port: {{ dig "agent" "port" 9640 $settings }}
           {{- mergeOverwrite (dict "periodSeconds" 5 "timeoutSeconds" 2 "failureThreshold" 3) $timing | toYaml | nindent 10 }}
-        {{- end }}
         {{- with $.Values.livenessProbe }}
         livenessProbe:
           {{- toYaml . | nindent 10 }}

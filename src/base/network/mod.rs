@@ -2,6 +2,7 @@
 
 mod dial_error;
 mod lookup;
+mod query;
 mod tcp;
 mod http_server;
 mod http_client;
@@ -14,4 +15,5 @@ pub use http_server::server::{
     HttpCaller, HttpPort, HttpResponse, PROBE_PATHS, PortTls, RefusalBody, bind, bind_all, response, serve,
 };
 pub use http_server::table::ConnectionLimits;
+pub use query::query_value;
 pub use tcp::{ByteStream, connect_tcp, host_and_port, resolve_address};

@@ -78,10 +78,10 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Run `kubectl kraftlet recover-quorum --confirm`, unless the message says that another recovery is running.
     RecoveryUnfinished,
 
-    /// The Kafka release is older than 3.9, `quorum.type` does not match the metadata log, the node is attached, its
-    /// agent is too old, no higher epoch is left, or a copy in another namespace could reach its original.
+    /// The Kafka release is older than 3.9, `quorum.type` does not match the metadata log, the node is attached,
+    /// no higher epoch is left, or a copy in another namespace could reach its original.
     ///
-    /// Correct `quorum.type`, or update kraftlet in the pod. [Isolate a
+    /// Correct `quorum.type`. [Isolate a
     /// copy](backups.md#rehearse-in-another-namespace). In the other cases, restore a snapshot of a lost disk.
     RecoveryUnsupported,
 }}}

@@ -88,7 +88,7 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Raise `nodeIds.last` of the pool in the settings. Otherwise scale the StatefulSet down.
     OrdinalOutOfRange,
 
-    /// A password file is empty, or is not valid UTF-8, UTF-16 or UTF-32.
+    /// A password file is empty, or is neither UTF-8 nor UTF-16 with a byte order mark.
     ///
     /// Write the password to the Secret again.
     PasswordInvalid,

@@ -30,7 +30,7 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The signer has copied the Secret of a CA from the namespace of an earlier installation.
     ///
-    /// Back up the copy, then [delete the former Secret](older-releases.md#cas-in-kraftlet-system).
+    /// Back up the copy, then [delete the former Secret](backups.md#cas-in-kraftlet-system).
     CaMigrated,
 
     /// The order of a new CA is for other trust anchors than the published ones, or `kraftlet.dev/restore` names no CA

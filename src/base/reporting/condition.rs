@@ -24,7 +24,7 @@ pub struct HealthCondition<Time = SystemTime> {
     pub remedy: Option<BoundedText>,
 }
 
-/// 9999-01-01, since the Unix epoch. Agents of 0.1.0 refuse a condition without the key `deadline`.
+/// 9999-01-01, since the Unix epoch. Agents refuse a condition without the key `deadline`.
 const NO_DEADLINE: Duration = Duration::from_secs(253_370_764_800);
 
 impl<Time: Ord> HealthCondition<Time> {

@@ -214,19 +214,20 @@ impl SignerClient {
         let bearer = Zeroizing::new(format!("Bearer {}", text.trim()));
         let mut bearer = HeaderValue::from_str(&bearer).map_err(|_| invalid_token())?;
         bearer.set_sensitive(true);
-        let mut uri = format!("{path}?certificate={}", self.certificate);
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        query.append_pair("certificate", &self.certificate);
         if self.needs_existing_ca {
-            uri += &format!("&{}", signer_api::EXISTING_CA_QUERY);
+            query.extend_pairs([signer_api::EXISTING_CA_QUERY]);
         }
         if let Some(revision) = lock(&self.ca_revisions).get(&self.certificate)
             && !revision.is_empty()
             && revision.chars().all(|one| one.is_ascii_alphanumeric() || one == '.')
         {
-            uri += &format!("&{}{revision}", signer_api::CA_REVISION_QUERY);
+            query.append_pair(signer_api::CA_REVISION_QUERY, revision);
         }
         Request::builder()
             .method(method)
-            .uri(uri)
+            .uri(format!("{path}?{}", query.finish()))
             .header(header::HOST, &self.address)
             .header(header::AUTHORIZATION, bearer)
             .header(header::CONNECTION, "close")

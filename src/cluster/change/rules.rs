@@ -102,7 +102,6 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
             "certificates.<name>.keyAlgorithm",
             "certificates.<name>.lifetime",
             "certificates.<name>.renewBeforePercentage",
-            "certificates.<name>.renewAtPercent",
         ],
         kind: ChangeKind::Restart,
         note: "They do not change a certificate in a Secret or a folder.",

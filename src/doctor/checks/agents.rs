@@ -13,7 +13,7 @@ use crate::cluster::OPEN_LOGIN_REASONS;
 use crate::cluster::ProcessRoles;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::doctor::checks::quorum::reported_state;
-use crate::doctor::checks::{ca_rotation, expired_ca, log_recovery, restart_advice};
+use crate::doctor::checks::{ca_rotation, log_recovery, restart_advice};
 use crate::health::{ChannelSnapshot, NodeHealth, Snapshot};
 use crate::kafka::NodeId;
 use crate::operations::membership;
@@ -38,7 +38,6 @@ type StatusCheck = fn(&str, &Snapshot, SystemTime) -> Vec<DoctorFinding>;
 const STATUS_CHECKS: &[StatusCheck] = &[
     |pod, snapshot, _| membership::check_unfinished_changes(pod, snapshot),
     |pod, snapshot, _| ca_rotation::evaluate(pod, snapshot),
-    expired_ca::evaluate,
     |pod, snapshot, _| slow_broker(pod, snapshot).into_iter().collect(),
     |pod, snapshot, _| loading_groups(pod, snapshot).into_iter().collect(),
 ];

@@ -9,7 +9,6 @@ pub(super) mod disk;
 pub(super) mod clock;
 pub(super) mod listeners;
 pub(super) mod quorum;
-pub(super) mod expired_ca;
 pub(super) mod ca_rotation;
 pub(super) mod log_recovery;
 pub(super) mod restart_advice;

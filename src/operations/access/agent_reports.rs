@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{HasReason, error_chain};
 use crate::clients::{ClusterClients, CoverageGap};
 use crate::on_call::MAX_CONCURRENT;
 use crate::operations::access::revocation_report::RevocationReport;
@@ -50,9 +50,5 @@ fn gap_of(error: &AgentError) -> CoverageGap {
     let AgentError::Refused { reason, message, .. } = error else {
         return CoverageGap::new(error.reason(), error_chain(error));
     };
-    if error.is_unknown_path() {
-        let message = "its agent is of an earlier release, which neither sees clients nor revokes certificates";
-        return CoverageGap::new(Reason::EngineNotUsed, message);
-    }
     CoverageGap { reason: reason.as_str().parse().unwrap_or(error.reason().into()), message: message.clone() }
 }

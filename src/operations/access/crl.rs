@@ -31,7 +31,7 @@ pub struct Crl {
     pub issuer: BoundedText,
     /// SHA-256 of the issuer's name in DER.
     pub issuer_id: Fingerprint,
-    /// That DER in base64, as the CA's certificate has it. A leaf may spell it otherwise. 0.2.0 has not saved it.
+    /// That DER in base64, as the CA's certificate has it. A leaf may spell it otherwise.
     #[serde(default)]
     pub encoded_issuer: Option<String>,
     /// SHA-256 of its public key. A new CA can have the name of the old one.

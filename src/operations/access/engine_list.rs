@@ -57,7 +57,7 @@ impl<'a> EngineList<'a> {
         }
     }
 
-    /// Version 2 is written only if it is needed. A Kafka that runs with the engine of 0.2.0 reports it as an error.
+    /// Version 2 is written only if it is needed.
     pub fn render(&self) -> String {
         let version = if self.groups.is_empty() && self.by_crl.is_empty() { 1 } else { 2 };
         let mut text = format!("revoked {version}\n");

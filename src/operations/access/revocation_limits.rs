@@ -21,7 +21,7 @@ pub(crate) fn limits(target: &RevocationTarget, changes: &RevocationList, settin
         }
         RevocationTarget::Application(pod) if !has_group || pod.unstamped_serials().next().is_some() => {
             limits.push(format!(
-                "{} may have certificates that no node has seen, because they are not from a signer of 0.3.0 or later; \
+                "{} may have certificates that no node has seen, because their serial numbers do not name the pod; \
                  --principal reaches all that the signer has issued",
                 pod.pod
             ));

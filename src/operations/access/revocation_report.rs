@@ -118,9 +118,7 @@ impl RevocationReport {
             return contradicted("the agent has a later change of this entry, or the pod's clock is behind");
         }
         if !change.is_undone && found.revocation.issued_until() < change.issued_until() {
-            return contradicted(
-                "an agent before 0.3.0 refuses only certificates that a node has seen; restart the pod",
-            );
+            return contradicted("its agent refuses only certificates that a node has seen; restart the pod");
         }
         match (change.is_undone, found.is_refused) {
             (true, true) => contradicted("a CRL or another entry still revokes it"),

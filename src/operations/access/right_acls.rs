@@ -8,7 +8,7 @@ use crate::kafka::{Acl, AclOperation, AclResource, AclResourceType};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecordKind {
-    /// The right has an ACL that was made by hand. Agents of 0.4.0 ignore this record.
+    /// The right has an ACL that was made by hand.
     TakenOver,
     Granted,
 }

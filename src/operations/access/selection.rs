@@ -392,7 +392,7 @@ impl ClusterAccess {
 }
 
 impl ApplicationTarget {
-    /// The latest ones from a signer before 0.3.0, which no group has. Earlier ones have expired or were seen.
+    /// The latest ones whose serial numbers name no pod, so that no group has them. Earlier ones have expired or were seen.
     pub(super) fn unstamped_serials(&self) -> impl Iterator<Item = &SerialNumber> {
         self.serials.iter().rev().take(MAX_REPORTED_SERIALS).filter(|serial| serial.pod().is_none())
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::agent_api;
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{Reason, error_chain};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorReport, NextCommand};
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
@@ -75,9 +75,6 @@ pub(crate) async fn check_outage(
         Err(error) if begun.elapsed() >= LATE_FAILURE => {
             return report
                 .add_check([partitions.unknown(Reason::IsrNotObserved, error).with_next(NextCommand::Status)]);
-        }
-        Err(error) if error.reason() == Reason::RecoveryUnsupported => {
-            return report.add_unchecked("the partitions: the agent is attached, or of an earlier release");
         }
         Err(error) => return report.add_unchecked(format_args!("the partitions: {}", error_chain(&error))),
     };

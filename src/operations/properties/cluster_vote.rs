@@ -10,7 +10,7 @@ use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind};
 #[derive(Debug, Clone)]
 pub struct BrokerReport {
     pub node_id: NodeId,
-    /// `None` if the agent does not respond, refuses its settings, or is of 0.4.0 or earlier.
+    /// `None` if the agent does not respond, or refuses its settings.
     pub properties: Option<PropertiesSnapshot>,
     pub is_serving: bool,
     /// Whether its agent has observed that all its replicas are in sync.

@@ -56,7 +56,7 @@ impl<'a> ObservedKey<'a> {
         self.dynamic().is_some() && !is_same(self.dynamic(), self.in_use)
     }
 
-    /// The value nearest to `goal` that the node accepts now. A thread pool that 0.5.0 has resized can at most double or
+    /// The value nearest to `goal` that the node accepts now. A thread pool with a dynamic size can at most double or
     /// halve on its way to the value of the file (`DynamicThreadPool.validateReconfiguration`).
     pub(super) fn step_to(&self, goal: &str) -> String {
         let is_pool_size = self.key.contains("thread") || self.key == "num.replica.fetchers";

@@ -93,7 +93,7 @@ impl PropertyPlanner {
             return plan;
         }
 
-        // On such a release, withdrawing a value of 0.5.0 is safe only beside a retention in milliseconds.
+        // On such a release, withdrawing a stored value is safe only beside a retention in milliseconds.
         let may_forget = may_forget_retention(wanted.version);
         let is_broker = wanted.roles.is_broker();
         let mut notes = keys.iter().flat_map(|(observed, _)| &observed.node.notes);

@@ -63,7 +63,7 @@ fn unused_line(stored: &Cluster, lines: &[(&str, &String)], snapshots: &[&Snapsh
 fn obstacle(stored: &Cluster, snapshot: &Snapshot, count: usize) -> Option<String> {
     let pod = &snapshot.node.pod;
 
-    // The agent may be of 0.4.0, or a line was removed.
+    // A line may have been removed.
     let changed = Vec::from_iter(snapshot.changed_keys.iter().flatten().map(|key| key.as_str()));
     let mut live = cluster::keys_without_restart(stored.kafka_version);
     if live.any(|key| changed.contains(&key.as_str())) {

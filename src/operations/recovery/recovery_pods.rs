@@ -178,7 +178,6 @@ impl RecoveryCluster for RecoveryPods<'_> {
         self.pods.clear();
         for (pod, report) in pods.into_iter().zip(reports) {
             let Some((node_id, roles)) = self.node_of(pod.name()) else { continue };
-            let report = report?;
             nodes.insert(node_id, RecoveryNode { node_id, pod: pod.name().to_owned(), roles, report });
             self.pods.insert(node_id, pod);
         }
@@ -206,28 +205,21 @@ impl RecoveryCluster for RecoveryPods<'_> {
 
 /// Asks the sidecar or the waiting `init`. Otherwise reads the log of the last `init` that has failed.
 ///
-/// The inner error is why there is no report. The outer one refuses the recovery, whatever `--without` names.
-async fn read_report(
-    api: ApiClient,
-    pod: ClusterPod,
-    orders_port: AgentTarget,
-) -> Result<Result<NodeReport, String>, ReportedError> {
+/// The error is why there is no report.
+async fn read_report(api: ApiClient, pod: ClusterPod, orders_port: AgentTarget) -> Result<NodeReport, String> {
     if pod.metadata.deletion_timestamp.is_some() {
-        return Ok(Err("the pod is being deleted".to_owned()));
+        return Err("the pod is being deleted".to_owned());
     }
     let cause = match pod.read_port() {
         Err(cause) if !pod.is_running(INIT_CONTAINER) => cause,
         Ok(_) | Err(_) => match ask_agent(&orders_port, &RecoveryRequest::Report).await {
-            Ok(RecoveryResponse::Report(report)) => return Ok(Ok(*report)),
+            Ok(RecoveryResponse::Report(report)) => return Ok(*report),
             Ok(_) => "the agent has responded to another request".to_owned(),
             Err(error) if error.reason() == Reason::AgentUnreachable => "the agent does not listen yet".to_owned(),
-            Err(error) if error.reason() == Reason::RecoveryUnsupported => {
-                return Err(error.context(format!("update kraftlet in {} first", pod.name())));
-            }
             Err(error) => error_chain(&error),
         },
     };
-    Ok(read_init_report(api, pod, cause).await)
+    read_init_report(api, pod, cause).await
 }
 
 /// A pod that stops closes a forwarded port without a response. That does not mean that another program has the port.

@@ -218,7 +218,7 @@ impl ReplacedPod<'_> {
             Some(error) if error.is_retryable() => Ok(Err(error_chain(error))),
             Some(error) => {
                 let cause = error_chain(error);
-                let message = format!("no agent reports the copies; the pods need kraftlet 0.3.0 or newer: {cause}");
+                let message = format!("no agent reports the copies: {cause}");
                 Err(CommandError::new(Exit::ActionRequired, Reason::ReplacementBlocked, message))
             }
         }

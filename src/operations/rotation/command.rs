@@ -395,7 +395,7 @@ impl Rotation<'_> {
         if !observed.keep_connections.is_empty() {
             let pods = BoundedText::new(observed.keep_connections.join(", "));
             self.progress.print(&format!(
-                "connections of the old CA stay open in {pods}, which have no engine of 0.3.0 or later; to end them: \
+                "connections of the old CA stay open in {pods}, which run without kraftlet's engine; to end them: \
                  kubectl kraftlet restart --cluster {cluster}{flags}"
             ));
         }

@@ -6,7 +6,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::base::{Reason, ReportedError, error_chain};
+use crate::agent_api::AgentError;
+use crate::base::{OLDEST_SUPPORTED_RELEASE, Reason, ReportedError, error_chain, is_supported_release};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
@@ -50,7 +51,7 @@ pub(crate) struct ObservedRotation {
 }
 
 impl<'a> RotationObserver<'a> {
-    /// Refuses a cluster whose certificates are not from the signer.
+    /// Refuses a cluster whose certificates are not from the signer, or whose agents are too old.
     pub(crate) async fn new(
         session: &'a ClusterSession,
         orders_port: u16,
@@ -61,6 +62,7 @@ impl<'a> RotationObserver<'a> {
             return Err(other_source_refusal(&settings, &session.flags));
         }
         let secrets = CaSecrets::new(session, &settings).await?;
+        check_releases(session, &session.fetch_statuses(&session.pods).await)?;
         Ok(Self { session, secrets, settings, orders_port, quiet_period, first_leaves: RefCell::default() })
     }
 
@@ -81,12 +83,14 @@ impl<'a> RotationObserver<'a> {
             Exit::ActionRequired | Exit::NotHealthy | Exit::Undetermined | Exit::Usage => StepError::Failed(error),
         })?;
         let statuses = session.fetch_statuses(&pods).await;
+        check_releases(session, &statuses).map_err(StepError::Failed)?;
         let (mut stores, unknown_nodes) = observe_nodes(&settings, &pods, &statuses, &cas);
         if cas.old.iter().any(|old| old.is_same_ca(&cas.signing)) {
             stores.iter_mut().for_each(|store| self.require_renewal(store));
         }
 
-        let keeping = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(keeps_connections));
+        // Only the engine ends connections.
+        let keeping = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(|one| !has_engine(one)));
         let keep_connections = keeping.map(|(agent, _)| agent.name.clone()).collect();
         let policy = settings.clients.as_ref();
         let mut clients = access::observe_clients(session, &pods, self.orders_port, policy, self.quiet_period).await?;
@@ -152,14 +156,29 @@ fn observe_nodes(
     (stores, unknown)
 }
 
-/// Only the engine ends connections, and only since 0.3.0.
-fn keeps_connections(snapshot: &Snapshot) -> bool {
-    !has_engine_after(snapshot, &["0.1.", "0.2."])
+fn has_engine(snapshot: &Snapshot) -> bool {
+    snapshot.agent.reload == Some(ReloadSetting::Engine)
 }
 
-fn has_engine_after(snapshot: &Snapshot, releases: &[&str]) -> bool {
-    let is_earlier = releases.iter().any(|release| snapshot.agent.version.as_str().starts_with(release));
-    !is_earlier && snapshot.agent.reload == Some(ReloadSetting::Engine)
+/// An earlier agent may keep the connections of a removed CA, and its status would not show that.
+fn check_releases(session: &ClusterSession, statuses: &[AgentResponse]) -> Result<(), CommandError> {
+    for (agent, status) in statuses {
+        let found = match status {
+            Ok(snapshot) if !is_supported_release(snapshot.agent.version.as_str()) => {
+                format!("the agent {}", snapshot.agent.version)
+            }
+            Err(AgentError::Unreadable { .. }) => "an agent whose status cannot be read".to_owned(),
+            Ok(_) | Err(_) => continue,
+        };
+        let ClusterSession { cluster, flags, .. } = session;
+        let message = format!(
+            "{} has {found}; want {OLDEST_SUPPORTED_RELEASE} or later. Upgrade the webhook or the injected manifests, \
+             and run kubectl kraftlet restart --cluster {cluster}{flags}",
+            agent.name
+        );
+        return Err(CommandError::new(Exit::ActionRequired, Reason::AgentsOutdated, message));
+    }
+    Ok(())
 }
 
 async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<Cluster, CommandError> {
@@ -214,7 +233,7 @@ fn node_store(
         pod: pod.to_owned(),
         certificate: config.name.clone(),
         fetches_on_order,
-        refreshes_trust: has_engine_after(snapshot, &["0.1.", "0.2.", "0.3."]),
+        refreshes_trust: has_engine(snapshot),
         installed: trust.anchors.iter().map(|anchor| anchor.fingerprint).collect(),
         loaded: trust.loaded_anchors.iter().copied().collect(),
         former: trust.anchors.iter().filter(is_former).map(|anchor| anchor.fingerprint).collect(),

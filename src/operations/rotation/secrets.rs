@@ -67,7 +67,6 @@ impl<'a> CaSecrets<'a> {
 
         let imported = self.import(&secret, name).await?;
         if let Ok(Some(_)) = imported {
-            self.check_signer_imports().await?;
             let unread =
                 format!("the signer has not imported Secret {name}; kubectl kraftlet check shows whether it runs");
             return Err(issuer.input_refusal.unwrap_or(unread).into());
@@ -88,7 +87,6 @@ impl<'a> CaSecrets<'a> {
     /// Refuses a Secret that the signer would not import, or with which it would refuse a pod. Returns the signer's
     /// Secret as it is, and as it will be after the import.
     pub(crate) async fn check_input(&self, name: &str, settings: &Cluster) -> Result<(CaSecret, CaSecret), StepError> {
-        self.check_signer_imports().await?;
         let mut secret = self.signers_secret().await?;
         if secret.metadata.name == self.owner.copy_name() {
             let message =
@@ -155,7 +153,6 @@ impl<'a> CaSecrets<'a> {
             Some(copy) => Ok(copy),
             None if writer == SecretWriter::Unclear => Ok(named),
             None => {
-                self.check_signer_imports().await?;
                 let input = state::parse_input(&self.owner, &named).map_err(failed)?;
                 state::try_ca(&input, &self.node_names, self.session.now().await)
                     .map_err(|defect| failed(defect.into()))?;
@@ -227,12 +224,6 @@ impl<'a> CaSecrets<'a> {
             self.command_to_allow(secret, &missing)
         );
         Err(refusal(Reason::SubjectNotPermitted, message))
-    }
-
-    async fn check_signer_imports(&self) -> Result<(), StepError> {
-        let revision = self.published(&state::ca_revision_key(&self.session.cluster)).await?;
-        let message = "a signer before 0.5.0 rotates no CA of yours; upgrade it, and see docs/how-to/own-ca.md";
-        revision.map(drop).ok_or_else(|| refusal(Reason::CaNotManaged, message.to_owned()))
     }
 
     async fn published(&self, key: &str) -> Result<Option<String>, StepError> {

@@ -176,23 +176,6 @@ async fn late_announcement_replaces_the_earlier_status() {
     .await;
 }
 
-#[tokio::test]
-async fn deprecated_hook_waits_while_a_replica_stalls() {
-    // With four more peers, the next idle round would not judge node 2.
-    with_cluster_and_down_brokers(4, async |cluster| {
-        cluster.nodes[2].change(|node| node.is_stalled = true);
-        let mut hook = cluster.call("/v1/prestop");
-        tokio::select! {
-            report = &mut hook => panic!("the hook has not waited: {}", report.unwrap().message),
-            () = cluster.nodes[0].wait_until(|node| node.group_requests >= 3) => {}
-        }
-
-        cluster.nodes[2].change(|node| node.is_stalled = false);
-        assert_safe(hook).await;
-    })
-    .await;
-}
-
 async fn assert_safe(caller: JoinHandle<StopReport>) {
     let report = caller.await.unwrap();
     assert!(report.safe, "{}", report.message);
@@ -204,14 +187,10 @@ async fn assert_refused(caller: JoinHandle<StopReport>, want: &str) {
     assert!(!report.safe && blockers.iter().any(|blocker| blocker.message.contains(want)), "{blockers:?}");
 }
 
+/// The test begins after the agent's first round.
 async fn with_cluster(test: impl AsyncFnOnce(&mut TestCluster)) {
-    with_cluster_and_down_brokers(0, test).await;
-}
-
-/// The test begins after the agent's first round. The further brokers have no partitions.
-async fn with_cluster_and_down_brokers(down_brokers: u8, test: impl AsyncFnOnce(&mut TestCluster)) {
     let run = async {
-        let mut cluster = TestCluster::start(down_brokers).await;
+        let mut cluster = TestCluster::start().await;
         cluster.snapshots.wait_for(|snapshot| !snapshot.peers.is_empty()).await.unwrap();
         test(&mut cluster).await;
     };
@@ -219,7 +198,7 @@ async fn with_cluster_and_down_brokers(down_brokers: u8, test: impl AsyncFnOnce(
 }
 
 impl TestCluster {
-    async fn start(down_brokers: u8) -> Self {
+    async fn start() -> Self {
         let bind = async || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let sockets = AgentSockets { read: bind().await, orders: bind().await };
         let agent = sockets.read.local_addr().unwrap();
@@ -231,7 +210,7 @@ impl TestCluster {
         let nodes = [start(0, &[BROKER_PORT]).await, start(1, all_ports).await, start(2, all_ports).await];
 
         let (publisher, snapshots) = SnapshotPublisher::new(Snapshot { peers: Vec::new(), ..full_snapshot() });
-        let context = Rc::new(context(publisher, &format!("127.{high}.{low}.{{nodeId+1}}"), down_brokers));
+        let context = Rc::new(context(publisher, &format!("127.{high}.{low}.{{nodeId+1}}")));
         let stop_check = StopCheck::new(context.controllers().node_config.clone(), &peers(&context));
         let stop_check = Rc::new(RefCell::new(stop_check));
         let (peer_checks, requests) = mpsc::channel(1);
@@ -258,7 +237,7 @@ impl TestCluster {
 
     fn call(&self, path: &str) -> JoinHandle<StopReport> {
         let agent = self.agent;
-        let headers = "host: 127.0.0.1\r\nconnection: close\r\nx-kraftlet: prestop";
+        let headers = "host: 127.0.0.1\r\nconnection: close";
         let request = format!("GET {path} HTTP/1.1\r\n{headers}\r\n\r\n");
         spawn_local(async move {
             let mut stream = TcpStream::connect(agent).await.unwrap();
@@ -285,19 +264,13 @@ impl TestCluster {
     }
 }
 
-fn context(publisher: SnapshotPublisher, host: &str, down_brokers: u8) -> SidecarContext {
+fn context(publisher: SnapshotPublisher, host: &str) -> SidecarContext {
     let settings = format!(
         "host: \"{host}\"\nbindHost: \"{host}\"\nagent: {{port: {AGENT_PORT}}}\nlisteners:\n\
          - {{name: CONTROLLER, port: {CONTROLLER_PORT}, for: [controllers], securityProtocol: PLAINTEXT}}\n\
          - {{name: INTERNAL, port: {BROKER_PORT}, for: [brokers, clients], securityProtocol: PLAINTEXT}}"
     );
-    let mut pools =
-        "{statefulSet: kafka, roles: [broker, controller], replicas: 3, nodeIds: {first: 0, last: 2}}".to_owned();
-    if down_brokers > 0 {
-        pools += &format!(
-            ", {{statefulSet: more, roles: [broker], replicas: {down_brokers}, nodeIds: {{first: 3, last: 9}}}}"
-        );
-    }
+    let pools = "{statefulSet: kafka, roles: [broker, controller], replicas: 3, nodeIds: {first: 0, last: 2}}";
     let inputs = testing::node_inputs("kafka-0", &pools, &settings);
     SidecarContext {
         channels: node_channels(&inputs).unwrap().1,

@@ -162,7 +162,7 @@ impl CaStore {
         self.queue_ca_event(owner, EventType::Normal, Reason::CaRestored, &message);
     }
 
-    /// Moves `former.key` to a Secret of its own, where a signer of 0.3.0 does not overwrite it after a rollback.
+    /// Moves `former.key` to a Secret of its own. It may be the only copy of that key.
     pub(super) async fn move_embedded_ca(
         &self,
         owner: &CaOwner,

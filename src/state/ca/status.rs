@@ -19,7 +19,6 @@ pub struct PublishedCaStatus {
     /// has no complete record of them, as with a user's CA.
     pub leaves_end_within_days: Option<u32>,
     pub conditions: Vec<HealthCondition>,
-    /// Signers before 0.6.0 did not publish it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub succession: Option<CaSuccession>,
 }

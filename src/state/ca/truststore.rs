@@ -63,7 +63,7 @@ pub(super) fn record_chain(copy: &mut CaSecret, current: &IssuingCa, now: System
 }
 
 impl IntermediateCas {
-    /// Signers before 0.7.0 kept no record. Their old CAs stay in the truststore until the rotation is complete.
+    /// A stored Secret may have no record. Its old CAs then stay in the truststore until the rotation is complete.
     fn of_old_cas(secret: &CaSecret) -> Self {
         match (secret.certificates(CaList::OldSent), secret.certificates(CaList::OldNeeded)) {
             (Ok(sent), Ok(needed)) => Self { sent, needed },

@@ -3,7 +3,7 @@
 //! A pod is marked as terminating only after its review. Without this list, two reviews at the same time would each
 //! find the other pod running. The API server accepts only one of two changes of the same version of the Lease.
 //!
-//! The stored times are from the wall clocks of the replicas. Replicas of 0.2.0 compare them with their own. Here they
+//! The stored times are from the wall clocks of the replicas. They
 //! only identify an admission: its age counts from when this replica first read it.
 
 use std::time::{Duration, SystemTime};
@@ -22,7 +22,6 @@ pub(crate) struct AdmittedStop<Time = SystemTime> {
     pub namespace: String,
     pub cluster: String,
     pub pod: String,
-    /// `None` if a replica of 0.2.0 has written the list.
     #[serde(default)]
     pub uid: Option<String>,
     /// The first of the admissions that followed each other.

@@ -58,7 +58,7 @@ impl AgentVerdict {
             let is_unknown = stop.blockers.iter().all(|blocker| has_reason(blocker, NOT_OBSERVED));
             return if is_unknown { Self::Unknown(message) } else { Self::Needed(message) };
         }
-        // Both times are from the agent's clock. Agents before 0.3.0 do not report the time of their response.
+        // Both times are from the agent's clock. Without the second, the observation has the greatest age.
         let age = report.at.and_then(|at| at.duration_since(observed_at).ok());
         let age = age.unwrap_or(MAX_OBSERVATION_AGE).min(MAX_OBSERVATION_AGE);
         Self::Safe { observed_at: queried_at - age, may_stop_with: stop.may_stop_with, notes: stop.notes }
@@ -140,7 +140,7 @@ mod tests {
             let report = json!({"safe": true, "message": "", "at": time(responded), "stop": stop});
             assert_eq!(verdict(&report), safe(want_age_s), "{observed} {responded}");
         }
-        let of_3f19185 = json!({"safe": true, "sentence": "", "stop": {"blockers": [], "seenAt": time(QUERIED)}});
-        assert_eq!(verdict(&of_3f19185), safe(30));
+        let without_time = json!({"safe": true, "message": "", "stop": {"blockers": [], "observedAt": time(QUERIED)}});
+        assert_eq!(verdict(&without_time), safe(30));
     }
 }

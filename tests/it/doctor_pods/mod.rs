@@ -498,14 +498,6 @@ fn frozen_broker_has_a_remedy() {
 }
 
 #[test]
-fn expired_ca_is_named_as_expired() {
-    let proxied = cluster();
-    let ended_at = SystemTime::now() - Duration::from_secs(60);
-    edit_status(&proxied, "events-1", |snapshot| snapshot.certificates[0].trust.anchors[0].not_after = ended_at);
-    check_first(&proxied, 1, "CaExpired", "its CA CN=demo CA has expired at ", STATUS);
-}
-
-#[test]
 fn cluster_is_healthy_only_with_all_observations() {
     assert_eq!(findings(&cluster(), 0), Vec::<Json>::new());
     let proxied = cluster();

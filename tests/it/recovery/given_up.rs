@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kraftlet::agent_api::{AgentTarget, ask_for_recovery};
 use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::NodeId;
@@ -13,8 +12,6 @@ use kraftlet::operations::recovery::{
 };
 use kraftlet::state::RecoveryRecord;
 use serde_json::json;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 /// Node 0 is the leader, and its broker is the only one that runs.
@@ -127,27 +124,6 @@ async fn elections_wait_for_a_broker_that_was_named_for_its_copy() {
     assert!(matches!(&waiting, Ok(RecoveryProgress::Waiting(cause)) if cause.contains("node-1")), "{waiting:?}");
     cluster.settings.loss_accepted.push("node-1".to_owned());
     assert!(matches!(cluster.step().await, Ok(RecoveryProgress::Advanced(_))));
-}
-
-#[tokio::test]
-async fn agent_without_the_route_is_unsupported() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let target = AgentTarget::Direct(listener.local_addr().unwrap().to_string());
-    let agent = async {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        let mut request = Vec::new();
-        while !request.ends_with(b"\"report\"") {
-            request.push(stream.read_u8().await.unwrap());
-        }
-        let body = r#"{"reason":"PathNotFound","message":"no such path"}"#;
-        let response = format!("HTTP/1.1 404 Not Found\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        stream.write_all(response.as_bytes()).await.unwrap();
-    };
-    let request = RecoveryRequest::Report;
-    let deadline = Instant::now() + Duration::from_secs(30);
-    let (response, ()) = tokio::join!(ask_for_recovery::<RecoveryResponse>(&target, &request, deadline), agent);
-    let error = response.unwrap_err();
-    assert_eq!((error.reason(), error.is_retryable()), (Reason::RecoveryUnsupported, false));
 }
 
 #[tokio::test]

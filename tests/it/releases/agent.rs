@@ -63,7 +63,6 @@ pub(crate) fn observe(cluster: &LocalCluster) -> AgentFacts {
     for path in READ_PATHS {
         found.routes.extend(sidecar.route_facts("read", "GET", path, "", ""));
     }
-    found.routes.extend(sidecar.route_facts("read", "GET", "/v1/prestop", "x-kraftlet: prestop\r\n", ""));
     for (path, body) in ORDERS {
         found.routes.extend(sidecar.route_facts("orders", "POST", path, ORDER_HEADER, body));
     }

@@ -12,9 +12,9 @@ use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, text};
 
 const NAMESPACE_VARIABLE: (&str, &str) = ("POD_NAMESPACE", "prod");
 
-pub(crate) fn breaks(record: &Path, surface: &Surface) -> Facts {
+pub(crate) fn breaks(record: &Path, folders: &[&str], surface: &Surface) -> Facts {
     let mut breaks = Facts::new();
-    for folder in ["settings", "disks", "manifests"] {
+    for &folder in folders {
         for sample in files_in(&record.join(folder)) {
             let found = match folder {
                 "settings" => check_settings(&sample),

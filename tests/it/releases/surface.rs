@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use crate::releases::facts::Facts;
 use crate::releases::{agent, commands, facts, node, schema};
@@ -22,7 +22,7 @@ pub(crate) struct Surface {
 impl Surface {
     pub(crate) fn observe() -> Self {
         let cluster = node::single_node(&[]);
-        // The preStop routes wait for at most half of the grace period.
+        // The preStop route waits for at most half of the grace period.
         cluster.edit("\npools:", "\nagent: {terminationGracePeriodSeconds: 4}\npools:");
         let files = node::init(&cluster);
         let agent = agent::observe(&cluster);
@@ -38,7 +38,7 @@ impl Surface {
             ("routes", agent.routes),
             ("running-metrics", facts::of_metrics(&running_metrics)),
         ]);
-        let statuses = BTreeMap::from([("status", agent.status), ("running-status", health::status_to_json(&running))]);
+        let statuses = BTreeMap::from([("status", agent.status), ("running-status", json!(running))]);
         let schema = serde_json::from_slice(&cluster.run(&["schema"], &[]).stdout).unwrap();
         Self { facts, statuses, schema }
     }

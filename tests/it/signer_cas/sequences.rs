@@ -1,7 +1,7 @@
-//! Sequences of imports, stages, restores and restarts, compared with the signer of 0.6.0.
+//! Sequences of imports, stages, restores and restarts, compared with the signer of the last release.
 //!
 //! `source/signer-rollback` sets `KRAFTLET_EARLIER_BINARY`, so that both releases take turns. Without it, this build plays
-//! both parts. `tests/fixtures/ca-keys-0.6.0.txt` has the keys that 0.6.0 keeps after each step.
+//! both parts. `tests/fixtures/ca-keys.txt` has the keys that both keep after each step.
 
 use std::time::{Duration, SystemTime};
 
@@ -55,7 +55,7 @@ fn keys_come_and_go_as_in_0_6_0() {
             String::from_iter(runs.into_iter().map(|run| run.join().unwrap()))
         });
         println!("{found}");
-        let want = std::fs::read_to_string("tests/fixtures/ca-keys-0.6.0.txt").unwrap();
+        let want = std::fs::read_to_string("tests/fixtures/ca-keys.txt").unwrap();
         assert!(found == want, "{binaries:?}: {:?}", found.lines().zip(want.lines()).find(|(one, other)| one != other));
     }
 }
@@ -84,7 +84,7 @@ fn each_release_writes_back_and_continues_each_stage() {
             history.restart(writer);
         }
 
-        // A rotation that 0.6.0 would not have begun: the same key below another root.
+        // A rotation to the same key below another root.
         history.restart(THIS_BUILD);
         history.root = company_ca();
         let moved = reissued(history.usable.last().unwrap(), &history.root, &aged_ca("issuer", 0, 80));

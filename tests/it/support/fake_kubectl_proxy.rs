@@ -141,7 +141,7 @@ async fn forward_request(
         request.extend_from_slice(&message[1..]);
     }
     let request = String::from_utf8(request).unwrap();
-    // As agents before 0.7.0 do, it ignores the time that a caller would wait.
+    // It ignores the time that a caller would wait.
     let path = request.split(' ').nth(1).unwrap().split("?wait=").next().unwrap();
     let (code, body) = agent.get(path).unwrap_or_else(|| panic!("an agent has no response for {path}"));
     let body = body.to_string();

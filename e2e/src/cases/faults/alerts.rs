@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -22,11 +21,9 @@ use crate::faults::steps::{Direction, Fault};
 use crate::faults::write_rules::are_writes_failing;
 use crate::harness::case::CaseContext;
 use crate::http_client::BlockingHttpClient;
-use crate::process::output_of;
 use crate::recorded_metrics::{
-    FiredAlerts, RULES_FILE, RecordedMetrics, TargetResponses, agent_labels, record_metrics, shipped_rules,
+    FiredAlerts, RecordedMetrics, TargetResponses, agent_labels, record_metrics, shipped_rules,
 };
-use crate::repository;
 
 struct AlertTrials<'a, 'scope, 'run> {
     context: &'a CaseContext<'a>,
@@ -38,8 +35,8 @@ struct AlertTrials<'a, 'scope, 'run> {
 
 #[derive(Debug, Clone, Copy)]
 enum ExpectedAlerts {
-    /// Clients fail, this alert pages, and the rules of the control do not.
-    NewPage(&'static str),
+    /// Clients fail, and this alert pages.
+    NamedPage(&'static str),
     /// Clients fail, and any alert pages.
     Page,
     /// Kafka works around some faults, depending on who leads.
@@ -49,9 +46,6 @@ enum ExpectedAlerts {
 }
 
 const PODS: [&str; 3] = ["demo-0", "demo-1", "demo-2"];
-
-/// 0.6.0, which has no rules on symptoms.
-const CONTROL_COMMIT: &str = "ece09e2";
 
 /// Kafka shrinks an ISR within 45 s, an agent reads it within 15 s, and the repeated scrapes follow.
 const FAULT_TIME: Duration = Duration::from_secs(75);
@@ -79,10 +73,14 @@ pub(super) fn whole_cluster(
 
     system.set_default(context, &format!("listener.name.client.max.connections={MAX_CONNECTIONS}"))?;
     let connections = fill_listeners(system)?;
-    trials.judge("full-listeners", [Pause(FAULT_TIME)], ExpectedAlerts::NewPage("KraftletBrokersTakeNoConnections"))?;
+    trials.judge(
+        "full-listeners",
+        [Pause(FAULT_TIME)],
+        ExpectedAlerts::NamedPage("KraftletBrokersTakeNoConnections"),
+    )?;
     drop(connections);
 
-    let no_broker = ExpectedAlerts::NewPage("KraftletNoReadyBroker");
+    let no_broker = ExpectedAlerts::NamedPage("KraftletNoReadyBroker");
     let losses = PODS.map(|pod| Fault::LostMachine { pod: pod.to_owned() });
     let all_off = losses.clone().map(Strike);
     trials.driver.execute([Heal])?;
@@ -141,13 +139,11 @@ impl AlertTrials<'_, '_, '_> {
         let mut metrics = RecordedMetrics::read(&file)?;
         metrics.prolong(PROLONGATION)?;
         let fired = metrics.fired_alerts(self.context, &shipped_rules()?)?;
-        let control = metrics.fired_alerts(self.context, &control_rules()?)?;
-        self.context
-            .report(&format!("{name}: clients fail: {clients_fail}; alerts: {fired:?}; control: {control:?}\n"));
+        self.context.report(&format!("{name}: clients fail: {clients_fail}; alerts: {fired:?}\n"));
 
         let paged = pages(&fired);
         let is_expected = match want {
-            ExpectedAlerts::NewPage(alert) => clients_fail && paged.contains(&alert) && pages(&control).is_empty(),
+            ExpectedAlerts::NamedPage(alert) => clients_fail && paged.contains(&alert),
             ExpectedAlerts::Page => clients_fail && !paged.is_empty(),
             ExpectedAlerts::PageIfClientsFail => !clients_fail || !paged.is_empty(),
             ExpectedAlerts::Unseen => clients_fail && paged.is_empty(),
@@ -167,10 +163,6 @@ impl AlertTrials<'_, '_, '_> {
 fn pages(fired: &FiredAlerts) -> Vec<&str> {
     let in_time = fired.iter().filter(|(_, seconds)| **seconds <= PAGE_WITHIN_S);
     in_time.filter_map(|(alert, _)| alert.strip_prefix("critical ")).collect()
-}
-
-fn control_rules() -> Result<String> {
-    output_of(Command::new("git").current_dir(repository()).args(["show", &format!("{CONTROL_COMMIT}:{RULES_FILE}")]))
 }
 
 fn scrape(system: &ProcessSystem) -> Result<TargetResponses> {

@@ -93,14 +93,6 @@ pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         // The gate's pods run alone, so that its result does not depend on how a machine shares its CPU time.
         TestCase { weight: WHOLE_MACHINE, ..with_history(latest_upgrade) },
-        with_history(before_installation(USUAL, "upgrade-from-release/16c9e17", COMBINED_PODS, upgrade::from_16c9e17)),
-        with_history(before_installation(USUAL, "upgrade-from-release/ece09e2", COMBINED_PODS, upgrade::from_ece09e2)),
-        with_history(before_installation(USUAL, "upgrade-from-release/bc5418f", COMBINED_PODS, upgrade::from_bc5418f)),
-        with_history(before_installation(USUAL, "upgrade-from-release/8ab23fb", COMBINED_PODS, upgrade::from_8ab23fb)),
-        with_history(before_installation(USUAL, "upgrade-from-release/06d0c1a", COMBINED_PODS, upgrade::from_06d0c1a)),
-        with_history(before_installation(USUAL, "upgrade-from-release/f922f7e", COMBINED_PODS, upgrade::from_f922f7e)),
-        with_history(before_installation(USUAL, "upgrade-from-release/5609f74", COMBINED_PODS, upgrade::from_5609f74)),
-        with_history(before_installation(USUAL, "upgrade-from-release/3f19185", COMBINED_PODS, upgrade::from_3f19185)),
         case(USUAL, "signer", signer::PODS, signer::run),
         commits("commits", random_commits::one_seed),
         commits("restores", random_commits::known_lives),

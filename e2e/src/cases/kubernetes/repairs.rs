@@ -115,7 +115,7 @@ pub(super) fn recover_quorum(kafka: &mut KafkaPods<'_>) -> Result<()> {
 }
 
 /// Deletes the StatefulSet and two of its three pods, and gives these empty volumes.
-pub(super) fn lose_two_disks(kafka: &KafkaPods<'_>) -> Result<()> {
+fn lose_two_disks(kafka: &KafkaPods<'_>) -> Result<()> {
     // Without the StatefulSet, neither pod is created again while the other one still runs.
     kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
     kafka.delete_pods(&["events-1", "events-2", "--grace-period=1"])?;

@@ -1,5 +1,5 @@
-//! Ordinary changes after which a record that is dated ten days back must still be there. The binary of 0.5.0 is the
-//! negative control. No webhook runs, so the agent and `init` alone must keep the record.
+//! Ordinary changes after which a record that is dated ten days back must still be there. No webhook runs, so the
+//! agent and `init` alone must keep the record.
 
 mod trial;
 
@@ -11,9 +11,8 @@ use crate::cases::retention::trial::Step::{
     AgentRestarts, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, LoseNote, NewPod, Produce, Reinstall,
     Revert, Snapshot,
 };
-use crate::cases::retention::trial::{PodKind, Step, Trial, control_binary};
+use crate::cases::retention::trial::{PodKind, Step, Trial};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::machine::apt;
 
 /// A name and its steps. Each sequence begins in the state that the one before it leaves.
 type Sequence = (&'static str, &'static [Step]);
@@ -67,36 +66,25 @@ const NOT_LIVE: &[Sequence] = &[
         "a longer retention and a restart",
         &[Commit("log.retention.hours: 1000"), Produce, Snapshot, NewPod("log.retention.hours: 1000", PodKind::Usual)],
     ),
-    ("an upgrade", &[NewPod("", PodKind::OfControl), Commit(MONTH), Produce, Snapshot, USUAL_POD]),
     OVERRIDE,
 ];
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    let mut cases = Vec::new();
-    for (release, sequences) in [("4.4.0", LIVE), ("3.8.0", NOT_LIVE)] {
-        for (name, is_control) in [("records", false), ("control", true)] {
-            let name = format!("kafka/retention/{release}/{name}");
-            let case = TestCase::standalone(CaseTag::Kafka, name, 1, move |context| {
-                run(context, release, sequences, is_control)
-            });
-            cases.push(case.needs_programs(&[apt::GIT]));
-        }
-    }
-    cases
+    let case = |(release, sequences): (&'static str, &'static [Sequence])| {
+        let name = format!("kafka/retention/{release}/records");
+        TestCase::standalone(CaseTag::Kafka, name, 1, move |context| run(context, release, sequences))
+    };
+    [("4.4.0", LIVE), ("3.8.0", NOT_LIVE)].map(case).into()
 }
 
-fn run(context: &CaseContext<'_>, release: &str, sequences: &[Sequence], is_control: bool) -> Result<()> {
-    let tested = if is_control { control_binary(context)? } else { context.testbed.programs()?.kraftlet.clone() };
-    let mut trial = Trial::new(context, release, tested)?;
-
-    let mut unexpected = Vec::new();
+fn run(context: &CaseContext<'_>, release: &str, sequences: &[Sequence]) -> Result<()> {
+    let mut trial = Trial::new(context, release)?;
+    let mut lost = Vec::new();
     for (name, steps) in sequences {
-        let is_lost = !trial.keeps_record(steps)?;
-        let result = format!("{name}: the record is {}", if is_lost { "lost" } else { "kept" });
-        context.note(&result);
-        if is_lost != is_control {
-            unexpected.push(result);
+        context.note(name);
+        if !trial.keeps_record(steps)? {
+            lost.push(*name);
         }
     }
-    context.verify_observed("only the control loses records", unexpected.is_empty(), unexpected.join("\n"))
+    context.verify_observed("no sequence loses its record", lost.is_empty(), lost.join("\n"))
 }

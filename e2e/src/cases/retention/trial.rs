@@ -13,7 +13,6 @@ use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::harness::case::CaseContext;
 use crate::kraftlet_client::KraftletClient;
-use crate::testbed::earlier_release::EarlierRelease;
 use crate::wait;
 
 #[derive(Debug, Clone, Copy)]
@@ -47,13 +46,11 @@ pub(super) enum PodKind {
     Usual,
     WithVariable,
     WithOverride,
-    OfControl,
 }
 
 pub(super) struct Trial<'a> {
     context: &'a CaseContext<'a>,
     cluster: TestCluster,
-    tested: PathBuf,
     settings_at_start: String,
     /// The one with the record.
     topic: Option<String>,
@@ -76,17 +73,12 @@ pub(crate) fn line_that_keeps(refusal: &str) -> Option<&str> {
     refusal.split_once("` to keep the records")?.0.rsplit('`').next()
 }
 
-/// The first call builds it, which takes minutes.
-pub(super) fn control_binary(context: &CaseContext<'_>) -> Result<PathBuf> {
-    Ok(EarlierRelease::build(&context.testbed.cache, "bc5418f", &context.folder.join("build.log"))?.kraftlet)
-}
-
 impl<'a> Trial<'a> {
     /// No pod runs before the first [`Step::NewPod`].
-    pub(super) fn new(context: &'a CaseContext<'a>, release: &str, tested: PathBuf) -> Result<Self> {
+    pub(super) fn new(context: &'a CaseContext<'a>, release: &str) -> Result<Self> {
         let cluster = small_cluster(context, release, SmallLayout::Combined(1), LOCAL_CA)?;
         fs::create_dir(cluster.folder.join("properties"))?;
-        Ok(Self { context, cluster, tested, settings_at_start: String::new(), topic: None, counter: 0 })
+        Ok(Self { context, cluster, settings_at_start: String::new(), topic: None, counter: 0 })
     }
 
     pub(super) fn keeps_record(&mut self, steps: &[Step]) -> Result<bool> {
@@ -159,8 +151,6 @@ impl<'a> Trial<'a> {
         let settings = self.cluster.settings_file();
         self.settings_at_start = fs::read_to_string(&settings)?;
 
-        self.cluster.programs.kraftlet =
-            if kind == PodKind::OfControl { control_binary(self.context)? } else { self.tested.clone() };
         let variable = (kind == PodKind::WithVariable).then_some(("KAFKA_LOG_RETENTION_HOURS", "720"));
         self.cluster.try_init(POD, &settings, variable.as_slice())?.require_success("init")?;
 

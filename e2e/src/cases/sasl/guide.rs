@@ -14,7 +14,7 @@ use crate::wait;
 
 const PASSWORD: &str = r#"a"b'c\n d;%s ü\"#;
 
-/// The form of the migration guide of 0.6.0, as a negative control.
+/// The form that is not safe, as a negative control.
 const FORMER_GUIDE: &str = r#"
 extraListeners: [{name: FORMER, port: 9094, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]}]
 settings:

@@ -2,7 +2,6 @@
 //!
 //! This file does I/O.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -44,13 +43,9 @@ fn read(run_folder: &Path, name: &str) -> Result<Vec<u8>, ReportedError> {
 /// The files of a Kafka that has ended remain, and prove nothing about the next one.
 fn check_engine_runs(run_folder: &Path) -> Result<(), ReportedError> {
     let clients = cluster::report_folder(run_folder).join(CLIENTS_FILE);
-    let has_old_report = || cluster::report_path(run_folder).exists() && !clients.exists();
     match clients.symlink_metadata().and_then(|metadata| metadata.modified()) {
         // A time in the future means that the clock was set back.
         Ok(written_at) if written_at.elapsed().unwrap_or_else(|ahead| ahead.duration()) <= MAX_AGE => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound && has_old_report() => {
-            Err(ReportedError::new(Reason::EngineNotUsed, "Kafka runs with the SSL engine of an earlier release"))
-        }
         Ok(_) | Err(_) => {
             let message = "Kafka is not running, or its SSL engine has not reported for 30 s";
             Err(ReportedError::retryable(Reason::EngineReportMissing, message))

@@ -48,7 +48,7 @@ impl<'a> RevocationStore<'a> {
                     let list = RevocationList::parse_for_change(text.as_bytes());
                     entries.extend(Vec::from(list.map_err(|error| error.context(place.name()))?));
                 }
-                // A role for 0.2.0 may name only the ConfigMap of the settings.
+                // A role may name only the ConfigMap of the settings.
                 Err(error) if !store.settings.is_empty() => {
                     print_note(Severity::Note.label(format_args!("{}", error_chain(&error))))
                 }

@@ -204,8 +204,8 @@ impl PoolScaling {
         let set = self.stateful_set_path()?;
         let owners = FieldOwners::read(api, &set).await;
         match api.patch(&self.scale_path()?, &patch).await {
-            // The webhook queries the agents too, and may succeed later. Before 0.3.0 it refuses with 422.
-            Err(ApiError::Rejected { code: 400 | 422, message }) => return Err(message.into()),
+            // The webhook queries the agents too, and may succeed later.
+            Err(ApiError::Rejected { code: 400, message }) => return Err(message.into()),
             result => result?,
         }
         owners.restore(api, &set).await;

@@ -11,7 +11,7 @@
 //! | [`CaSecret::without_keys`] | all keys of a copy | a person has ordered a new CA |
 //! | [`CaSecret::with_content_of`] | all keys of a copy | it is damaged or outdated, and is rebuilt |
 //! | [`CaSecret::without_ca`], [`CaSecret::with_ca_of`], [`CaSecret::with_all_of`], [`CaSecret::with_first_ca`] | all keys | there are none, or they have been stored again |
-//! | [`CaSecret::take_embedded_ca`] | the key that 0.3.0 has set aside | it gets a Secret of its own |
+//! | [`CaSecret::take_embedded_ca`] | the key in `former.key` | it gets a Secret of its own |
 
 use std::time::SystemTime;
 
@@ -238,7 +238,7 @@ impl CaSecret {
         secret
     }
 
-    /// Takes out the CA that 0.3.0 has kept beside the one that signs. That release did not keep its tenant.
+    /// Takes out the CA in `former.key`, which a backup may have beside the one that signs. It has no tenant.
     pub(crate) fn take_embedded_ca(&mut self) -> Option<Self> {
         let mut embedded = Self::empty(&self.metadata.namespace, &self.metadata.name);
         embedded.put(SIGNING_KEY, self.data.remove("former.key")?.expose());

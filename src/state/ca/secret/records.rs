@@ -55,7 +55,7 @@ pub(crate) const UNUSED_REVISION: u64 = 0;
 
 pub(super) const TENANT: &str = "kraftlet.dev/tenant";
 
-/// It is a key and no annotation, because 0.3.0 would pass an unknown annotation on to the next tenant.
+/// It is a key and no annotation, so that it is not passed on to the next tenant.
 pub(super) const EARLIER_CLUSTER_IDS: &str = "earlier-cluster-ids";
 
 pub(super) const INPUT: &str = "kraftlet.dev/ca-input";

@@ -179,12 +179,12 @@ pub(super) fn change_charts<C: Controllers>(delivery: &mut RealDelivery<'_, '_, 
 }
 
 /// `chart` is a folder in `manifests`.
-pub(super) fn add_config_map(server: &GitServer, chart: &str, name: &str) -> Result<()> {
+fn add_config_map(server: &GitServer, chart: &str, name: &str) -> Result<()> {
     let template = format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\n");
     server.write(&format!("manifests/{chart}/templates/{name}.yaml"), &template)
 }
 
-pub(super) fn has_config_map(kafka: &KafkaPods<'_>, namespace: &str, name: &str) -> Result<bool> {
+fn has_config_map(kafka: &KafkaPods<'_>, namespace: &str, name: &str) -> Result<bool> {
     let found = kafka.cluster.kubectl(&["-n", namespace, "get", "configmap", name, "--ignore-not-found"])?;
     Ok(!found.is_empty())
 }

@@ -1,29 +1,24 @@
 //! The example for Flux under its source-controller and helm-controller. kubectl applies the objects of the example.
 
-use std::process::Command;
-
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use crate::cases::kubernetes::from_git::delivery::Delivery;
 use crate::cases::kubernetes::from_git::examples::{
-    Controllers, RealDelivery, ServedRepository, add_config_map, apply_example, break_values, has_config_map,
-    install_definitions, read_object, start_controller, verify_policy_exists,
+    Controllers, RealDelivery, ServedRepository, apply_example, break_values, install_definitions, read_object,
+    start_controller, verify_policy_exists,
 };
 use crate::cases::kubernetes::undo::expect_crash;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::machine::kubernetes_programs;
-use crate::process::{ChildProcess, output_of};
-use crate::{repository, wait};
+use crate::process::ChildProcess;
+use crate::wait;
 
 pub(super) struct Flux {
     processes: Vec<ChildProcess>,
 }
 
 const NAMESPACE: &str = "flux-system";
-
-/// The commit of kraftlet 0.7.0, whose example ignores changes of the chart and waits for no pod.
-const FORMER_RELEASE: &str = "16c9e174";
 
 impl Flux {
     fn start(kafka: &KafkaPods<'_>) -> Result<Self> {
@@ -104,35 +99,6 @@ pub(super) fn undo_step_by_hand(delivery: &mut RealDelivery<'_, '_, Flux>) -> Re
     delivery.commit("an unrelated commit", &[], |_| {})?;
     let budget = delivery.kafka.field("poddisruptionbudget", "events", "{.spec.maxUnavailable}")?;
     delivery.kafka.context.verify_observed("it undoes an edit by hand", budget == "1", &budget)
-}
-
-/// The negative control. It leaves a pod that crashes.
-pub(super) fn former_example(delivery: &RealDelivery<'_, '_, Flux>) -> Result<()> {
-    let (kafka, git) = (&*delivery.kafka, &delivery.git);
-    let apply = |release: &str, values: &Value| {
-        let object = format!("{FORMER_RELEASE}:manifests/examples/flux/{release}.yaml");
-        let example = output_of(Command::new("git").current_dir(repository()).args(["show", &object]))?;
-        apply_example(kafka, &example.replace("values:\n    replicas: 3", &format!("values: {values}")))?;
-        kafka.context.eventually(&format!("{release} of the former example is ready"), || check_ready(kafka, release))
-    };
-    apply("kraftlet", &Value::Null)?;
-    apply("events", &git.values)?;
-
-    add_config_map(&git.server, "kafka", "ignored")?;
-    let commit = git.push(kafka)?;
-    kafka.context.eventually("Flux has seen the commit", || {
-        let seen = "{.status.observedSourceArtifactRevision}";
-        let revision = kafka.cluster.field(NAMESPACE, "helmchart", "flux-system-events", seen)?;
-        wait::holds(revision.contains(&commit), || revision)
-    })?;
-    force_upgrade(kafka, "events", "control")?;
-    kafka.context.verify("the former example ignores the new template", !has_config_map(kafka, "kafka", "ignored")?)?;
-
-    let mut values = git.values.clone();
-    break_values(&mut values);
-    apply("events", &values)?;
-    expect_crash(kafka)?;
-    kafka.context.verify_that("the former example is ready while Kafka crashes", check_ready(kafka, "events"))
 }
 
 /// As `flux reconcile helmrelease --force`.

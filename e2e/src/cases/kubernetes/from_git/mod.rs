@@ -38,8 +38,7 @@ pub(super) fn with_flux(kafka: &mut KafkaPods<'_>) -> Result<()> {
     flux::crash_and_revert(delivery)?;
     change_property(delivery)?;
     grow_and_shrink(delivery, &["events-3"], "3:0:1,0:3:2")?;
-    end_load(delivery)?;
-    flux::former_example(delivery)
+    end_load(delivery)
 }
 
 pub(super) fn with_kustomization(kafka: &mut KafkaPods<'_>) -> Result<()> {

@@ -46,7 +46,7 @@ pub(super) enum CommitOutcome {
 pub(super) const SERVING_RULE: &str = "a needed node has lost something";
 pub(super) const EFFECT_RULE: &str = "a change is ignored";
 pub(super) const REVERT_RULE: &str = "a revert does not restore the objects";
-pub(super) const ROLLBACK_RULE: &str = "a rollback leaves the release unusable";
+const ROLLBACK_RULE: &str = "a rollback leaves the release unusable";
 
 /// Helm keeps ten revisions, and the rollback adds one.
 const MAX_REVISIONS_BACK: u64 = 8;

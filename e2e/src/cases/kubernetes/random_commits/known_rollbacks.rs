@@ -1,21 +1,16 @@
 //! Rollbacks that fail, with Helm 3 and 4. Each takes the next step that its refusal or "Undo a change" names.
 
-use std::process::Command;
-
 use anyhow::{Context, Result, ensure};
-use fastrand::Rng;
 use serde_json::{Value, json};
 
 use crate::cases::kubernetes::from_git::DeliveryTool;
 use crate::cases::kubernetes::random_commits::agents::AgentStandIn;
 use crate::cases::kubernetes::random_commits::commit::merge;
-use crate::cases::kubernetes::random_commits::history::{CommitHistory, ROLLBACK_RULE};
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, SETTINGS};
 use crate::cases::kubernetes::random_commits::release::ChartRelease;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::manual::{code_blocks, read_page};
-use crate::process::output_of;
-use crate::{repository, wait};
+use crate::wait;
 
 struct HelmRelease<'a, 'b> {
     release: ChartRelease<'a, 'b>,
@@ -25,8 +20,6 @@ struct HelmRelease<'a, 'b> {
 const BAD_OPTION: &str = "-XX:+NoSuchOption";
 
 pub(super) fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()> {
-    negative_control(ChartRelease::new(kafka, agents, DeliveryTool::Helm, &[])?)?;
-
     for is_helm_3 in [true, false] {
         let mut release = ChartRelease::new(kafka, agents, DeliveryTool::Helm, &[])?;
         if is_helm_3 {
@@ -40,31 +33,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()
         helm.across_scale_up()?;
         helm.across_stages()?;
         helm.without_webhook()?;
-        helm.across_older_chart()?;
     }
     Ok(())
-}
-
-fn negative_control(release: ChartRelease<'_, '_>) -> Result<()> {
-    use_chart_of_0_6_0(&release)?;
-    let mut history = CommitHistory::install(release)?;
-    let mut random = Rng::with_seed(1);
-    let error = (0..12).find_map(|_| history.random_rollback(&mut random).err());
-
-    let found = error.map(|error| format!("{error:#}")).unwrap_or_default();
-    let is_locked = found.starts_with(&format!("{ROLLBACK_RULE}: it is pending-rollback"));
-    history.release.kafka.context.verify_observed(
-        &format!("with the chart of 0.6.0, {ROLLBACK_RULE}"),
-        is_locked,
-        found,
-    )
-}
-
-/// The schema stays, because the values of these releases have all present keys.
-fn use_chart_of_0_6_0(release: &ChartRelease<'_, '_>) -> Result<()> {
-    let script =
-        r#"rm -r "$0/templates" && git archive ece09e2:manifests/kafka | tar -x --exclude values.schema.json -C "$0""#;
-    output_of(Command::new("bash").current_dir(repository()).args(["-c", script]).arg(&release.git.chart)).map(drop)
 }
 
 impl HelmRelease<'_, '_> {
@@ -158,17 +128,6 @@ impl HelmRelease<'_, '_> {
 
         kafka.scale_up("webhook")?;
         self.repeat(&format!("helm rollback events {good}"))
-    }
-
-    fn across_older_chart(&mut self) -> Result<()> {
-        use_chart_of_0_6_0(&self.release)?;
-        let old = self.upgrade(&json!({}))?;
-        let current = self.upgrade(&json!({"settings": {"properties": {"all": {"log.retention.ms": -1}}}}))?;
-        let refusal = self.release.shell(&format!("helm rollback events {old}"))?.messages;
-        ensure!(self.release.apply()?.messages.contains("another operation"), "the release is not locked");
-
-        self.restore(&refusal, current)?;
-        self.upgrade(&json!({})).map(drop)
     }
 
     /// Returns the new revision.
