@@ -314,20 +314,49 @@
   want: {NetworkPolicy/events/spec/egress/3: {ports: [{port: 9000}]}}
 - {values: {networkPolicy: {extraEgress: [{}]}}, warning: networkPolicy.extraEgress}
 
+# The addresses of the machines
+- values:
+    external: {listener: OUT, bootstrap: {host: "{hostIp}"}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
+  want:
+    Service/events-2-external/spec/externalTrafficPolicy: Local
+    Service/events-2-external/spec/ports/0/nodePort: 30102
+    Service/events-bootstrap-external/spec/externalTrafficPolicy: Local
+    POD/spec/initContainers/0/env/7: {name: POD_HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+- values:
+    external: {listener: OUT, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{ hostIp }", advertisedPort: "{30100+nodeId}"}]
+  want:
+    Service/events-0-external/spec/externalTrafficPolicy: Local
+    Service/events-bootstrap-external/spec/externalTrafficPolicy: null
+  note: '["kafka.example.com"]'
+- values:
+    external: {listener: OUT}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}"}]
+  refusal: 'on one machine would advertise {hostIp}:9094 on external.listener OUT; want advertisedPort: "{30100+nodeId}"'
+- values:
+    external: {listener: OUT, externalTrafficPolicy: Cluster}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
+  refusal: and no external.externalTrafficPolicy
+- values:
+    external: {listener: OUT, type: LoadBalancer}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
+  refusal: want external.type NodePort
+
 # Kafka's own metrics
 - {values: {metrics: {podMonitor: {enabled: true}}}, warning: "metrics.podMonitor, without metrics.jmx"}
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: -Da=b}]}
   want:
     POD/spec/containers/0/env/1/value: -Da=b
     POD/spec/containers/0/env/5/value: >-
-      -name kafkaServer -loggc -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
+      -name kafkaServer -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
       -Dsun.net.inetaddr.ttl=3 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/run/kraftlet/jmx-agent.jar=9404:/run/kraftlet/jmx-rules.yaml
     POD/spec/initContainers/0/env/8: {name: KRAFTLET_JMX_EXPORTER, value: /usr/share/kraftlet}
 - values: {metrics: {jmx: true}, image: {repository: team/kafka-with-jmx}}
   want:
     POD/spec/containers/0/env/1/value: ""
     POD/spec/containers/0/env/5/value: >-
-      -name kafkaServer -loggc -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
+      -name kafkaServer -Dlog4j.configuration=file:/run/kraftlet/log4j.properties -Dlog4j2.configurationFile=/run/kraftlet/log4j2.properties
       -Dsun.net.inetaddr.ttl=3 -XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT) -javaagent:/opt/jmx-agent.jar=9404:/opt/jmx-rules.yaml
     POD/spec/initContainers/0/env/8: null
 - values: {metrics: {jmx: true}, env: [{name: KAFKA_OPTS, value: "-javaagent:/opt/jmx-agent.jar=$(PORT):/rules"}]}

@@ -135,19 +135,18 @@ pub struct WorkloadSummary {
 impl Workload {
     /// Starts the clients, and waits until they have found a leader of the quorum.
     pub fn start(cluster: &TestCluster, properties: &Path, records_per_second: u32) -> Result<Self> {
-        Self::on_topic(cluster, cluster.release.program("LoadClient"), properties, TOPIC, records_per_second)
+        Self::on_topic(&cluster.folder, cluster.release.program("LoadClient"), properties, TOPIC, records_per_second)
     }
 
     /// As [`Self::start`], beside other clients. `command` runs `LoadClient`.
     pub fn on_topic(
-        cluster: &TestCluster,
+        folder: &Path,
         mut command: Command,
         properties: &Path,
         topic: &str,
         records_per_second: u32,
     ) -> Result<Self> {
-        let [event_file, summary_file, log] =
-            ["tsv", "out", "log"].map(|kind| cluster.folder.join(format!("{topic}.{kind}")));
+        let [event_file, summary_file, log] = ["tsv", "out", "log"].map(|kind| folder.join(format!("{topic}.{kind}")));
         command.arg(properties).args([topic, &records_per_second.to_string()]).arg(&event_file);
         command.stdin(Stdio::null()).stdout(append_to(&summary_file)?).stderr(append_to(&log)?);
         let process = ChildProcess::spawn("the clients", &mut command, &log)?;

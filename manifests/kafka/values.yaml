@@ -147,7 +147,7 @@ external:
   firstNodePort: 30100
   # {pod}, {ordinal}, {nodeId} and sums such as {41+ordinal} in a value are replaced.
   annotations: {}
-  # As in a Service.
+  # As in a Service. An address with {hostIp} always gets the policy Local.
   externalTrafficPolicy: ""
   loadBalancerClass: ""
   loadBalancerSourceRanges: []
@@ -166,7 +166,7 @@ external:
     annotations: {}
   # One address for bootstrap.servers, which leads to the ready brokers. It gets the same kinds of objects as a broker.
   bootstrap:
-    # Its DNS name or IP address, which is added to the listener's certificate; by default there is no such address.
+    # Its DNS name, IP address or "{hostIp}", which is added to the listener's certificate; by default there is no such address.
     host: ""
     # With 0, firstNodePort minus 1.
     nodePort: 0

@@ -73,7 +73,8 @@ pub use dynamic_configs::{
     smallest_unit_key,
 };
 pub use identity::{ClusterIdentity, IDENTITY_KEY};
-pub use image::console_log::{CONSOLE_LOG_FILES, console_log_options};
+pub(crate) use image::console_log::LEVEL_VARIABLES;
+pub use image::console_log::{console_log_files, console_log_options, log_levels};
 pub use image::entry_point::{
     entry_point_environment, literal_environment, properties_from_variables, used_by_init, variables_without_effect,
 };
@@ -90,6 +91,7 @@ pub use live_properties::{
     LiveValue, WantedProperties, WantedValue, keys_without_restart, live_revision, may_forget_retention,
 };
 pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
+pub(crate) use model::EXAMPLE_HOST_IP;
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings};

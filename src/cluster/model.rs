@@ -4,7 +4,7 @@
 //! no findings, so its users need no further checks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::slice;
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::cluster::settings::{
 };
 use crate::cluster::template::{Template, TemplateError, TemplateVariable};
 use crate::kafka::{ClusterId, DirectoryId, KafkaVersion, MetadataVersion, NodeId};
-use crate::kubernetes::{PodMetadata, PodName};
+use crate::kubernetes::{HOST_IP_VARIABLE, PodMetadata, PodName};
 use crate::pki::Host;
 
 #[derive(Debug, Clone)]
@@ -94,11 +94,15 @@ pub struct ClusterNode {
     pub node_id: NodeId,
     pub pool: Pool,
     pub namespace: Option<String>,
-    /// The availability zone. As the next two, it is only known for the node in this pod.
+    /// The availability zone. As the next three, it is only known for the node in this pod.
     pub zone: Option<String>,
     ip: Option<IpAddr>,
+    host_ip: Option<IpAddr>,
     kubernetes_node: Option<String>,
 }
+
+/// Stands for the address of a machine that is not known yet (RFC 5737).
+pub(crate) const EXAMPLE_HOST_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
 
 impl Templates {
     /// The directory with the metadata log.
@@ -195,7 +199,13 @@ impl Cluster {
             return Err(error(Reason::ControllerNotVoter, message));
         }
         let node = self.build_node(pool, pod.clone(), node_id, facts.namespace.as_deref());
-        Ok(ClusterNode { zone: facts.zone.clone(), ip: facts.ip, kubernetes_node: facts.node_name.clone(), ..node })
+        Ok(ClusterNode {
+            zone: facts.zone.clone(),
+            ip: facts.ip,
+            host_ip: facts.host_ip,
+            kubernetes_node: facts.node_name.clone(),
+            ..node
+        })
     }
 
     pub(crate) fn pool(&self, stateful_set: &str) -> Option<&Pool> {
@@ -221,12 +231,13 @@ impl Cluster {
         nodes
     }
 
-    /// The first node of a pool, for checks outside its pod. Its address and its machine are examples (RFC 5737).
+    /// The first node of a pool, for checks outside its pod. Its addresses and its machine are examples (RFC 5737).
     pub(crate) fn first_node(&self, pool: &Pool, namespace: &str) -> Option<ClusterNode> {
         let (pod, node_id) = pool.nodes().next()?;
         let node = self.build_node(pool, pod, node_id, Some(namespace));
         Some(ClusterNode {
             ip: Some(IpAddr::from([192, 0, 2, 1])),
+            host_ip: Some(EXAMPLE_HOST_IP),
             kubernetes_node: Some("machine".to_owned()),
             ..node
         })
@@ -292,6 +303,14 @@ impl Cluster {
         of_listeners.chain(self.agent_certificate()).filter(|one| names.insert(one.name.as_str())).collect()
     }
 
+    /// Whether a pod needs the address of its machine.
+    pub(crate) fn uses_host_ip(&self) -> bool {
+        let hosts = self.listeners.iter().map(|listener| &listener.advertised_host);
+        let names = self.certificates.values().flat_map(|certificate| &certificate.names);
+        let racks = self.pools.iter().filter_map(|pool| pool.rack.as_ref());
+        hosts.chain(names).chain(racks).any(|template| template.has(TemplateVariable::HostIp))
+    }
+
     /// The advertised host and port of `node` on `listener`. An IPv6 address has no brackets.
     pub fn address(&self, node: &ClusterNode, listener: &Listener) -> Result<(String, u16), TemplateError> {
         let port = self.render(&listener.advertised_port, node)?;
@@ -321,6 +340,7 @@ impl Cluster {
             TemplateVariable::ClusterDomain => Ok(self.cluster_domain.clone()),
             TemplateVariable::Name => Ok(self.name.clone()),
             TemplateVariable::PodIp => node.ip.map(|ip| ip.to_string()).ok_or_else(|| missing("POD_IP")),
+            TemplateVariable::HostIp => node.host_ip.map(|ip| ip.to_string()).ok_or_else(|| missing(HOST_IP_VARIABLE)),
             TemplateVariable::NodeName => node.kubernetes_node.clone().ok_or_else(|| missing("NODE_NAME")),
         })
     }
@@ -332,7 +352,16 @@ impl Cluster {
 
     fn build_node(&self, pool: &Pool, pod: PodName, node_id: NodeId, namespace: Option<&str>) -> ClusterNode {
         let namespace = self.namespace.clone().or_else(|| namespace.map(str::to_owned));
-        ClusterNode { pod, node_id, pool: pool.clone(), namespace, zone: None, ip: None, kubernetes_node: None }
+        ClusterNode {
+            pod,
+            node_id,
+            pool: pool.clone(),
+            namespace,
+            zone: None,
+            ip: None,
+            host_ip: None,
+            kubernetes_node: None,
+        }
     }
 
     /// Renders a template to a DNS name or an IP address, without the brackets of an IPv6 address.

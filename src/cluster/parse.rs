@@ -163,8 +163,14 @@ mod tests {
     fn a_pod_outside_the_pools_is_rejected() {
         let cluster = parse_settings("f", format!("{HEAD}{POOL}").as_bytes()).unwrap();
         let check = |pod: &str, want: &str| {
-            let facts =
-                PodMetadata { name: pod.parse().unwrap(), namespace: None, ip: None, node_name: None, zone: None };
+            let facts = PodMetadata {
+                name: pod.parse().unwrap(),
+                namespace: None,
+                ip: None,
+                host_ip: None,
+                node_name: None,
+                zone: None,
+            };
             assert_eq!(cluster.node(&facts).unwrap_err().to_string(), want);
         };
         check(
@@ -246,6 +252,7 @@ mod tests {
             name: "kafka-2".parse().unwrap(),
             namespace: None,
             ip: None,
+            host_ip: None,
             node_name: Some("worker-7".to_owned()),
             zone: None,
         };

@@ -71,8 +71,8 @@ pub(crate) struct ClusterSettings {
     #[serde(default = "default_cluster_domain")]
     pub cluster_domain: String,
     /// The host name of a node. A template with the variables {pod} {statefulSet} {ordinal} {nodeId} {namespace}
-    /// {service} {clusterDomain} {name}, and with calculations such as {30000+ordinal}. {podIp} and {nodeName} are
-    /// only known in the pod itself: use them in `advertisedHost` for clients, not here.
+    /// {service} {clusterDomain} {name}, and with calculations such as {30000+ordinal}. {podIp}, {hostIp} and {nodeName}
+    /// are only known in the pod itself: use them in `advertisedHost` for clients, not here.
     #[serde(default = "default_host")]
     pub host: String,
     /// The address to which a node binds its listeners, a template; by default all addresses of the pod.

@@ -18,7 +18,7 @@ pub struct Template {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// `{podIp}` or `{nodeName}` of a peer, or without the downward API. The second value is the missing variable.
+    /// `{podIp}`, `{hostIp}` or `{nodeName}` of a peer, or without the downward API. The second value is the missing variable.
     #[error("template {0:?} needs {1}, which is known for this pod only, and only if it is set")]
     MissingValue(String, &'static str),
     #[error(transparent)]
@@ -42,13 +42,14 @@ pub enum TemplateVariable {
     ClusterDomain,
     /// The name of the cluster.
     Name,
-    /// Known for this pod only, as the next one.
+    /// Known for this pod only, as the next two.
     PodIp,
+    HostIp,
     NodeName,
 }
 
 named_enum!(TemplateVariable: Pod = "pod", StatefulSet = "statefulSet", Namespace = "namespace", Service = "service",
-    ClusterDomain = "clusterDomain", Name = "name", PodIp = "podIp", NodeName = "nodeName");
+    ClusterDomain = "clusterDomain", Name = "name", PodIp = "podIp", HostIp = "hostIp", NodeName = "nodeName");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TemplateFactor {
@@ -85,6 +86,10 @@ impl HasReason for TemplateError {
 impl Template {
     pub fn error(&self, problem: &str) -> TemplateError {
         TemplateError::new(format!("template {:?} {problem}", self.source))
+    }
+
+    pub(crate) fn has(&self, variable: TemplateVariable) -> bool {
+        self.parts.contains(&TemplatePart::Variable(variable))
     }
 
     /// The text for the pod with this ordinal and node id. `value` returns the values of all other variables.
@@ -145,7 +150,7 @@ fn parse_product(term: &str) -> Result<Vec<TemplateFactor>, String> {
         }
         other => Err(format!(
             "{other:?} is unknown in braces; want pod, statefulSet, ordinal, nodeId, namespace, service, \
-             clusterDomain, name, podIp or nodeName, or a sum over ordinal and nodeId"
+             clusterDomain, name, podIp, hostIp or nodeName, or a sum over ordinal and nodeId"
         )),
     });
     sign.into_iter().map(Ok).chain(factors).collect()
@@ -225,7 +230,7 @@ mod tests {
         check("pod}", r#"template "pod}": '}' has no '{'"#);
         check(
             "{hostname}",
-            r#"template "{hostname}": "hostname" is unknown in braces; want pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, podIp or nodeName, or a sum over ordinal and nodeId"#,
+            r#"template "{hostname}": "hostname" is unknown in braces; want pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a sum over ordinal and nodeId"#,
         );
         check("{9223372036854775807*nodeId}", r#"template "{9223372036854775807*nodeId}": the number is too large"#);
         check(&format!("{{{}1}}", "1+".repeat(600)), "template of 1203 bytes; want at most 1024");

@@ -132,7 +132,7 @@ fn shared_addresses(cluster: &Cluster, namespace: Option<&str>) -> Vec<Finding> 
     let mut findings = Vec::new();
     for listener in cluster.listeners.iter().filter(|listener| !listener.is_for_controllers()) {
         let mut pods = BTreeMap::new();
-        // An address with {podIp} or {nodeName} is only known in its own pod.
+        // An address with {podIp}, {hostIp} or {nodeName} is only known in its own pod.
         let mut addresses = brokers.iter().filter_map(|node| Some((cluster.address(node, listener).ok()?, &node.pod)));
         let shared = addresses.find_map(|(address, pod)| Some((pods.insert(address.clone(), pod)?, pod, address)));
         if let Some((first, second, (host, port))) = shared {

@@ -22,7 +22,7 @@ pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode) -> Vec<DiskSt
     let mut steps = vec![accepted_settings_step(inputs, settings)];
     steps.extend(property_file_steps(inputs));
     steps.extend(tool_steps(inputs));
-    for (name, content) in cluster::CONSOLE_LOG_FILES {
+    for (name, content) in cluster::console_log_files(&inputs.log_levels) {
         steps.push(DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE));
     }
     steps

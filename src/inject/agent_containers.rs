@@ -16,9 +16,10 @@ use crate::inject::pod_user::PodUser;
 use crate::inject::{agent_resources, mount};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
-    CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONFIG_MAP_VARIABLE, IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE,
-    INIT_CONTAINER, OWN_PROVIDERS_VARIABLE, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE, RUN_VOLUME, SERVICE_ACCOUNT_DIR,
-    SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL, annotation, has_named, text,
+    CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONFIG_MAP_VARIABLE, HOST_IP_VARIABLE, IMAGE_PROFILE_VARIABLE,
+    IMAGE_RELEASE_VARIABLE, INIT_CONTAINER, OWN_PROVIDERS_VARIABLE, REVISION_ANNOTATION, RUN_FOLDER_VARIABLE,
+    RUN_VOLUME, SERVICE_ACCOUNT_DIR, SETTINGS_FOLDER, SETTINGS_KEY, SIDECAR_CONTAINER, ZONE_ANNOTATION, ZONE_LABEL,
+    annotation, has_named, text,
 };
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::{cluster, kubernetes, state};
@@ -43,7 +44,7 @@ pub(crate) const SIGNER_VOLUME: &str = "kraftlet-signer";
 const CERTIFICATE_VOLUME_PREFIX: &str = "kraftlet-certificate-";
 
 /// The variables that the injection sets only for some pods. In an earlier injection they may be outdated.
-pub(crate) const DERIVED_VARIABLES: [&str; 12] = [
+pub(crate) const DERIVED_VARIABLES: [&str; 13] = [
     "KRAFTLET_ATTACH",
     "KRAFTLET_FIXED_MOUNTS",
     "KRAFTLET_KAFKA_VERSION",
@@ -51,6 +52,7 @@ pub(crate) const DERIVED_VARIABLES: [&str; 12] = [
     "KRAFTLET_STATE",
     "KRAFTLET_TERMINATION_GRACE_PERIOD_SECONDS",
     CONFIG_MAP_VARIABLE,
+    HOST_IP_VARIABLE,
     IMAGE_PROFILE_VARIABLE,
     IMAGE_RELEASE_VARIABLE,
     JMX_EXPORTER_VARIABLE,
@@ -285,6 +287,9 @@ fn pod_certificate(
 /// The pod's identity, the path of the settings, and the variables of Kafka's container that set properties.
 fn managed_variables(kafka: &KafkaContainer<'_>, cluster: &Cluster, config: &InjectionConfig) -> Vec<Value> {
     let mut env = pod_variables();
+    if cluster.uses_host_ip() {
+        env.push(fact(HOST_IP_VARIABLE, "status.hostIP"));
+    }
     let settings = format!("{}/{}", SETTINGS_FOLDER, SETTINGS_KEY);
     env.push(json!({"name": "KRAFTLET_SETTINGS", "value": settings}));
     if let Some(pem) = config.signer_ca.as_ref().filter(|_| needs_signer(cluster)) {
@@ -349,7 +354,6 @@ fn resources(is_guaranteed: bool) -> Value {
 }
 
 fn pod_variables() -> Vec<Value> {
-    let fact = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     vec![
         fact("POD_NAME", "metadata.name"),
         fact("POD_NAMESPACE", "metadata.namespace"),
@@ -359,6 +363,10 @@ fn pod_variables() -> Vec<Value> {
         fact("POD_ZONE", &format!("metadata.labels['{ZONE_LABEL}']")),
         fact("NODE_ZONE", &format!("metadata.annotations['{ZONE_ANNOTATION}']")),
     ]
+}
+
+fn fact(name: &str, path: &str) -> Value {
+    json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})
 }
 
 /// Makes a container `kraftlet sidecar`, a native sidecar (KEP-753) with a liveness probe. It has no startup probe:

@@ -1,13 +1,14 @@
 //! Where Kafka writes besides its disks: its log, the log of its garbage collector, and temporary files.
 //!
 //! The folders for these files belong to the image's user. With another user or a read-only root file system, the JVM
-//! cannot open the log of the garbage collector, and does not start.
+//! cannot open a log of the garbage collector that the user has turned on, and does not start.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::cluster::ImageProfile;
+use crate::cluster;
+use crate::cluster::{ImageProfile, LEVEL_VARIABLES};
 use crate::inject::pod_user::PodUser;
 use crate::inject::volume_lists::EVICTABLE_VOLUMES;
 use crate::inject::{server_options, volume_lists};
@@ -34,7 +35,16 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
 
     let profile = kafka.known_profile();
     let logs_to_console = profile.is_some_and(|profile| needs_console_log(kafka, profile));
-    server_options::add(kafka, run_folder, logs_to_console);
+    let has_console_log = server_options::add(kafka, run_folder, logs_to_console);
+    let levels = LEVEL_VARIABLES.into_iter().find(|name| has_named(kafka.list("env"), name));
+    if let Some(variable) = levels.filter(|_| !has_console_log) {
+        kafka.patch.warnings.push(format!(
+            "container {}: {variable} has no effect, because Kafka has another configuration of log4j; want the levels \
+             there, or KAFKA_LOG4J_OPTS with {}",
+            kafka.name,
+            cluster::console_log_options(run_folder)
+        ));
+    }
 
     if let Some(profile) = profile
         && logs_to_console
@@ -50,7 +60,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
 }
 
 fn needs_console_log(kafka: &KafkaContainer<'_>, profile: ImageProfile) -> bool {
-    if selects_log4j(kafka) {
+    if selects_log4j(kafka, profile) {
         return false;
     }
     let has_own_log = has_log_folder(kafka, profile) || is_mounted(kafka, profile.config_folder());
@@ -104,16 +114,21 @@ fn has_log_folder(kafka: &KafkaContainer<'_>, profile: ImageProfile) -> bool {
     has_named(kafka.list("env"), LOG_DIR) || is_mounted(kafka, profile.log_folder())
 }
 
-/// Whether the container selects a configuration of log4j, or mounts one.
-fn selects_log4j(kafka: &KafkaContainer<'_>) -> bool {
+/// Whether the container selects a configuration of log4j, or mounts one that Kafka may read.
+fn selects_log4j(kafka: &KafkaContainer<'_>, profile: ImageProfile) -> bool {
     let variables = kafka.list("env");
     let values = variables.iter().filter_map(|variable| text(variable, "value"));
     let command = kafka.list("command").iter().chain(kafka.list("args")).filter_map(Value::as_str);
     let selects = |text: &str| ["log4j.configuration", "log4j2.configuration"].iter().any(|key| text.contains(key));
     let mut mount_paths = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));
+    // The entry point, which does not run, would copy these files, or render Confluent's template.
+    let is_for_entry_point = |path: &str| {
+        let is_copied = profile.mounted_config_folder().is_some_and(|folder| Path::new(path).starts_with(folder));
+        is_copied || path.starts_with("/etc/confluent/docker/")
+    };
     has_named(variables, "KAFKA_LOG4J_OPTS")
         || values.chain(command).any(selects)
-        || mount_paths.any(|path| path.contains("log4j"))
+        || mount_paths.any(|path| path.contains("log4j") && !is_for_entry_point(path))
 }
 
 fn is_mounted(kafka: &KafkaContainer<'_>, folder: &str) -> bool {

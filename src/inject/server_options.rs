@@ -10,8 +10,9 @@ use crate::manifest::{KafkaContainer, PatchOperation};
 /// That variable would also apply to Kafka's tools in the container, and mix their log with their output.
 const EXTRA_ARGS: &str = "EXTRA_ARGS";
 
-/// The default of [`EXTRA_ARGS`].
-const SERVER_ARGUMENTS: &str = "-name kafkaServer -loggc";
+/// The default of [`EXTRA_ARGS`] without `-loggc`. That log grows to 1.1 GB, and above a limit for ephemeral storage
+/// the kubelet evicts a pod without calling the webhook. Brokers that have started together get there together.
+const SERVER_ARGUMENTS: &str = "-name kafkaServer";
 
 /// Takes the place of the options for log4j, so that the injected variable differs from one of the user.
 const MARKER_OPTION: &str = "-Dkraftlet.injected=true";
@@ -35,10 +36,12 @@ pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=3";
 /// Where users put system properties.
 const OPTION_VARIABLES: [&str; 4] = [KAFKA_OPTS, "KAFKA_JVM_PERFORMANCE_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
 
-pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_console: bool) {
+/// Returns whether Kafka then has a configuration of log4j that `init` writes.
+pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_console: bool) -> bool {
+    let was_selected = has_option(kafka, &format!("{run_folder}/log4j"));
     // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
     if has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty() {
-        return;
+        return was_selected;
     }
 
     let mut options = Vec::new();
@@ -47,13 +50,11 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_cons
     }
     options.extend(add_memory_limit(kafka));
     options.extend(take_exporter(kafka));
-    if options.is_empty() && !logs_to_console {
-        return;
-    }
 
     let first = if logs_to_console { cluster::console_log_options(run_folder) } else { MARKER_OPTION.to_owned() };
     let value = format!("{SERVER_ARGUMENTS} {first} {}", options.join(" "));
     kafka.patch.push(&kafka.pointer, "env", json!({"name": EXTRA_ARGS, "value": value.trim_end()}));
+    logs_to_console || was_selected
 }
 
 /// Whether [`add`] has added this variable to Kafka's container.
@@ -131,6 +132,8 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
     let (_, value) = find_variable(kafka, EXTRA_ARGS)?;
     let console = cluster::console_log_options(run_folder);
     let rest = value.strip_prefix(SERVER_ARGUMENTS)?.trim_start();
+    // Manifests that 0.8.0 has injected have it.
+    let rest = rest.trim_start_matches("-loggc ");
     let rest = rest.strip_prefix(console.as_str()).or_else(|| rest.strip_prefix(MARKER_OPTION))?;
 
     let options = Vec::from_iter(rest.split_whitespace());

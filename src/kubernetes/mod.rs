@@ -50,7 +50,7 @@ pub(crate) use kubectl_process::KubectlProcess;
 pub use machine::{MachineObject, MachinePower, OUT_OF_SERVICE_TAINT};
 pub use object_meta::{ObjectMeta, OwnerReference};
 pub use pod::downward_api::{read_downward_api, read_environment};
-pub use pod::metadata::{PodMetadata, parse_pod_metadata};
+pub use pod::metadata::{HOST_IP_VARIABLE, PodMetadata, parse_pod_metadata};
 pub use pod::name::{MAX_ORDINAL, PodName, is_dns_name};
 pub(crate) use quantity::quantity_value;
 pub use quantity::{STORAGE_REQUEST, claim_capacity, positive_number, quantity_bytes, requested_storage};

@@ -68,6 +68,8 @@ pub struct NodeInputs {
     pub warnings: Vec<Finding>,
     /// A warning that names environment variables without effect.
     pub ineffective_variables: Option<String>,
+    /// The loggers and levels that the variables set; empty if `init` has written these before.
+    pub log_levels: Vec<(String, String)>,
     /// The release of Kafka's image, if it is older than that of the settings, or newer than kraftlet knows.
     pub image_release: Option<KafkaVersion>,
     /// Whether the cluster has run with its CA, so that the signer must not give it another one.
@@ -119,6 +121,7 @@ pub(crate) fn with_written_properties(
         client_properties: cluster::merge_properties(&run_folder, client_lines, Vec::new()),
         warnings: Vec::new(),
         ineffective_variables: None,
+        log_levels: Vec::new(),
         image_release: None,
         needs_existing_ca: true,
         ca_revisions: CaRevisions::default(),
@@ -155,8 +158,15 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
 }
 
 /// Reads the other inputs of this pod, which is a node of `cluster`.
-pub fn read_for_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, CommandError> {
+fn read_for_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, CommandError> {
     node_inputs(cluster, read_pod_inputs(args)?, args)
+}
+
+/// The same for the pod that replaces this one. If `{hostIp}` is new in the settings, only that pod gets the variable.
+pub fn read_for_next_pod(cluster: Cluster, args: &InputArgs) -> Result<NodeInputs, CommandError> {
+    let mut pod = read_pod_inputs(args)?;
+    pod.facts.host_ip.get_or_insert(cluster::EXAMPLE_HOST_IP);
+    node_inputs(cluster, pod, args)
 }
 
 fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<NodeInputs, CommandError> {
@@ -173,6 +183,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
         client_properties: cluster::merge_properties(&run_folder, client_lines, Vec::new()),
         warnings,
         ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
+        log_levels: cluster::log_levels(&pod.environment),
         image_release: args.image_release,
         needs_existing_ca: false,
         ca_revisions: CaRevisions::default(),
@@ -265,7 +276,7 @@ pub fn read_pod_inputs(args: &InputArgs) -> Result<PodInputs, CommandError> {
         // The downward API describes the pod that the command runs in. The selected pod only has the same namespace.
         // Outside a pod, the variables are from the user, and describe the selected one.
         if environment.contains_key("POD_NAME") || !files.is_empty() {
-            let of_this_pod = ["POD_IP", "POD_ZONE", "NODE_NAME", "NODE_ZONE"];
+            let of_this_pod = ["POD_IP", kubernetes::HOST_IP_VARIABLE, "POD_ZONE", "NODE_NAME", "NODE_ZONE"];
             environment.retain(|variable, _| !of_this_pod.contains(&variable.as_str()));
         }
         files.retain(|file, _| file == "namespace");

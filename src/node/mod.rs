@@ -31,8 +31,8 @@ pub use disk_origin::DiskOrigin;
 pub use engine::{engine_steps, kafka_environment, read_jar};
 pub use first_start::{check_first_start, check_first_trust};
 pub use inputs::{
-    InputArgs, NodeInputs, PodInputs, read_cluster, read_for_pod, read_inputs, read_pod_inputs, read_with_settings,
-    read_with_stateful_set, server_properties,
+    InputArgs, NodeInputs, PodInputs, read_cluster, read_for_next_pod, read_inputs, read_pod_inputs,
+    read_with_settings, read_with_stateful_set, server_properties,
 };
 pub use local_agent::{AttachedAgent, accepted_inputs};
 pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};

@@ -21,6 +21,10 @@ use crate::storage::{ObservedFile, StorageRefusal};
 /// `present` are the mounted settings, and `started_with` those that this pod was created with.
 /// Sources that issue a leaf for each pod are not checked.
 pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: SystemTime) -> Vec<String> {
+    // The address in `present` is then only an example, which no certificate has.
+    if present.cluster.uses_host_ip() && !started_with.uses_host_ip() {
+        return Vec::new();
+    }
     let mut refusals = Vec::new();
     for certificate in present.cluster.certificates_of(&present.node) {
         let is_mounted = matches!(certificate.source, ConfiguredSource::Secret(_) | ConfiguredSource::Mounted(_));

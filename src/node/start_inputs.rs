@@ -103,6 +103,7 @@ fn run_folder_in(settings: &str, pod: &PodMetadata) -> Option<PathBuf> {
             TemplateVariable::Namespace => top_level_text(settings, "namespace").or_else(|| pod.namespace.clone()),
             TemplateVariable::Name => top_level_text(settings, "name"),
             TemplateVariable::PodIp => pod.ip.map(|ip| ip.to_string()),
+            TemplateVariable::HostIp => pod.host_ip.map(|ip| ip.to_string()),
             TemplateVariable::NodeName => pod.node_name.clone(),
             TemplateVariable::Service | TemplateVariable::ClusterDomain => None,
         };
@@ -124,7 +125,14 @@ mod tests {
     #[test]
     fn run_folder_is_found_in_invalid_settings() {
         let name = "demo-2".parse().unwrap();
-        let pod = PodMetadata { name, namespace: Some("prod".to_owned()), ip: None, node_name: None, zone: None };
+        let pod = PodMetadata {
+            name,
+            namespace: Some("prod".to_owned()),
+            ip: None,
+            host_ip: None,
+            node_name: None,
+            zone: None,
+        };
         for (settings, want) in [
             ("runFolder: /run/k\nunknown: 1\n", Some("/run/k")),
             ("{runFolder: '/k/{namespace}/{statefulSet}/{ordinal}', x: 1}", Some("/k/prod/demo/2")),

@@ -187,7 +187,8 @@ fn compare(
     run_folder: &Path,
 ) -> SettingsComparison {
     let present = reader.read();
-    let of_pod = present.clone().and_then(|cluster| node::read_for_pod(cluster, args).map_err(|one| one.message()));
+    let of_pod =
+        present.clone().and_then(|cluster| node::read_for_next_pod(cluster, args).map_err(|one| one.message()));
     let certificate_refusals = match &of_pod {
         Ok(inputs) => node::certificate_refusals(inputs, started_with, SystemTime::now()),
         Err(_) => Vec::new(),

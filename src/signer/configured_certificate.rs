@@ -3,7 +3,7 @@
 use crate::base::{HasReason, Reason};
 use crate::certificates::LeafSpec;
 use crate::cluster::{Cluster, ConfiguredSource};
-use crate::kubernetes::{PodMetadata, PodName};
+use crate::kubernetes::PodName;
 use crate::pki::{KeyOnlyRequest, RenewPoint};
 use crate::signer::refusal::{RefusalKind, SignerRefusal};
 use crate::state::CaOwner;
@@ -54,13 +54,12 @@ pub(crate) fn configured_certificate(
         return Err(refused(Reason::CertificateSourceMismatch, message));
     }
     let namespace = pod.metadata.namespace.clone();
-    let facts = PodMetadata {
-        name,
-        namespace: Some(namespace.clone()),
-        ip: pod.status.pod_ip.parse().ok(),
-        node_name: Some(pod.spec.node_name.clone()).filter(|name| !name.is_empty()),
-        zone: None,
-    };
+    let facts = pod.facts_as(name, &namespace);
+    // A kubelet may request a certificate before it reports the pod's status, and never repeats a denied request.
+    if facts.host_ip.is_none() && cluster.uses_host_ip() {
+        let message = "the pod has no status.hostIP yet, which the settings need for {hostIp}";
+        return Err(SignerRefusal::new(RefusalKind::Unavailable, Reason::PodAddressUnknown, message));
+    }
     let node = cluster.node(&facts).map_err(|error| refused(error.reason(), error.to_string()))?;
     let spec = LeafSpec::for_node(cluster, &node, found).map_err(|error| {
         refused(error.reason(), "the names of the certificate cannot be determined".to_owned()).with_source(error)

@@ -116,7 +116,14 @@ fn bootstrap_servers(cluster: &Cluster, namespace: &str, listener: &Listener) ->
     let brokers = cluster.pools.iter().filter(|pool| pool.roles.is_broker()).flat_map(|pool| pool.pods());
     let mut servers = Vec::new();
     for name in brokers.take(MAX_BOOTSTRAP_SERVERS) {
-        let pod = PodMetadata { name, namespace: Some(namespace.to_owned()), ip: None, node_name: None, zone: None };
+        let pod = PodMetadata {
+            name,
+            namespace: Some(namespace.to_owned()),
+            ip: None,
+            host_ip: None,
+            node_name: None,
+            zone: None,
+        };
         let node = cluster.node(&pod).map_err(|error| unknown(error.to_string()))?;
         let (host, port) = cluster.address(&node, listener).map_err(|error| unknown(error.to_string()))?;
         servers.push(host_port(&host, port));

@@ -95,8 +95,11 @@ impl ClusterSigningPolicy {
                 let may_be_short = self.ca == CaOrigin::OfOneCluster;
                 owns_name(&pod.metadata.name, &pod.metadata.namespace, service, name.as_str(), may_be_short)
             }),
-            // After this pod is deleted, its address is given to another pod.
-            Host::Address(address) => self.ca == CaOrigin::OfOneCluster && pod.status.addresses().contains(address),
+            // After this pod is deleted, its address is given to another pod. That of its machine serves others too.
+            Host::Address(address) => {
+                let is_of_machine = pod.status.host_ip.parse() == Ok(*address);
+                self.ca == CaOrigin::OfOneCluster && (is_of_machine || pod.status.addresses().contains(address))
+            }
         }
     }
 }
@@ -127,7 +130,7 @@ mod tests {
     ) -> Result<(), SignerRefusal> {
         let pod: Pod = serde_json::from_value(json!({
             "metadata": {"name": "kafka-0", "namespace": "prod"},
-            "status": {"podIP": "10.1.2.3", "podIPs": [{"ip": "10.1.2.3"}, {"ip": "fd00::3"}]},
+            "status": {"hostIP": "172.16.0.1", "podIP": "10.1.2.3", "podIPs": [{"ip": "10.1.2.3"}, {"ip": "fd00::3"}]},
         }))
         .unwrap();
         let hosts = names.iter().map(|name| name.parse().unwrap());
@@ -158,6 +161,8 @@ mod tests {
         check("events", "10.1.2.3", true);
         check("events", "fd00::3", true);
         check("events", "10.1.2.4", false);
+        check("events", "172.16.0.1", true);
+        check("events", "172.16.0.2", false);
         check("events", "kafka-1", false);
         check("events", "kafka-1.events.prod.svc.cluster.local", false);
         check("events", "kafka-0.events.other.svc.cluster.local", false);
@@ -187,6 +192,8 @@ mod tests {
         check("events", "events-node", "events.prod", "NameNotPermitted");
         check("events", "events-node", "10.1.2.3", "NameNotPermitted");
         check("events", "events-node, 10.1.2.3", "10.1.2.3", "Permitted");
+        check("events", "events-node", "172.16.0.1", "NameNotPermitted");
+        check("events", "events-node, 172.16.0.1", "172.16.0.1", "Permitted");
         // As a short name, this is Service kafka-0 in the namespace `other`.
         check("other", "events-node", "kafka-0.other", "NameNotPermitted");
         check("events", "events-node", "events", "NameNotPermitted");

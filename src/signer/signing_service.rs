@@ -291,8 +291,7 @@ impl SigningService {
         let cluster = self.settings(&claim.namespace, config_map).await?;
         let wanted = configured_certificate::configured_certificate(&cluster, pod, name, certificate, origin)?;
         let cluster_id = cluster.cluster_id.clone();
-        let names =
-            NodeNames::of_settings(&cluster, &claim.namespace, &wanted.pod.status.pod_ip, &wanted.pod.spec.node_name);
+        let names = NodeNames::of_settings(&cluster, &claim.namespace, &wanted.pod);
         drop(cluster);
         self.ca_store.note_node_names(&wanted.ca, &names).await;
         self.admit_tenant(&wanted.ca, cluster_id, requester).await?;

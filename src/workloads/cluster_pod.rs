@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::kubernetes::{CLUSTER_ANNOTATION, INIT_CONTAINER, PodName, list, text};
+use crate::kubernetes::{CLUSTER_ANNOTATION, HOST_IP_VARIABLE, INIT_CONTAINER, PodName, list, text};
 use crate::workloads::pod::Pod;
 
 /// Its size has no limit, so webhook and signer do not use it.
@@ -143,6 +143,7 @@ impl ClusterPod {
             ("POD_NAME", self.metadata.name.clone()),
             ("POD_NAMESPACE", namespace.to_owned()),
             ("POD_IP", self.status.pod_ip.clone()),
+            (HOST_IP_VARIABLE, self.status.host_ip.clone()),
             ("NODE_NAME", self.spec.node_name.clone()),
             ("POD_ZONE", self.zone().unwrap_or_default().to_owned()),
         ];

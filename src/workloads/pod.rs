@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::base::reporting::rfc3339;
-use crate::kubernetes::{ContainerExit, OwnerReference, RUN_VOLUME, SIDECAR_CONTAINER};
+use crate::kubernetes::{ContainerExit, OwnerReference, PodMetadata, PodName, RUN_VOLUME, SIDECAR_CONTAINER};
 use crate::workloads::bounded;
 use crate::workloads::kafka_container::{ContainerTraits, find_kafka_container};
 use crate::workloads::metadata::KnownMetadata;
@@ -79,6 +79,18 @@ impl Pod {
     /// Empty until the pod has one.
     pub fn ip(&self) -> &str {
         &self.status.pod_ip
+    }
+
+    /// What the downward API gives to the templates of the settings, if this pod had that name and namespace.
+    pub(crate) fn facts_as(&self, name: PodName, namespace: &str) -> PodMetadata {
+        PodMetadata {
+            name,
+            namespace: Some(namespace.to_owned()),
+            ip: self.status.pod_ip.parse().ok(),
+            host_ip: self.status.host_ip.parse().ok(),
+            node_name: Some(self.spec.node_name.clone()).filter(|name| !name.is_empty()),
+            zone: None,
+        }
     }
 
     /// The Kubernetes node; empty until the pod is scheduled.

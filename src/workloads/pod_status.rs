@@ -19,6 +19,9 @@ pub struct PodStatus {
     /// Empty until the kubelet has reported it.
     #[serde(rename = "podIP")]
     pub pod_ip: String,
+    /// The address of the pod's machine; empty until the kubelet has reported it.
+    #[serde(rename = "hostIP")]
+    pub host_ip: String,
     /// One address for each IP family.
     #[serde(rename = "podIPs")]
     pod_ips: Vec<PodIP>,

@@ -69,6 +69,24 @@ fn source_that_only_the_next_pod_mounts_is_not_refused() {
 }
 
 #[test]
+fn host_ip_that_only_the_next_pod_gets_is_not_refused() {
+    let cluster = with_mounted_certificate();
+    let listeners = "listeners:\n- {name: CONTROLLER, port: 9093, for: [controllers]}\n\
+        - {name: INTERNAL, port: 9091, for: [brokers]}\n\
+        - {name: CLIENT, port: 9092, for: [clients], advertisedHost: '{hostIp}'}\n";
+    cluster.edit("pools:\n", &format!("{listeners}pools:\n"));
+    let sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
+    let status = status_with(&cluster, &[POD_VARIABLE], "advertised.listeners");
+    assert!(!status.contains("Refused"), "{status}");
+    drop(sidecar);
+
+    // `init` takes no example.
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["needs POD_HOST_IP"]);
+    let explained = cluster.run(&["explain"], &[POD_VARIABLE, ("POD_HOST_IP", "fd00::7")]);
+    assert!(text(&explained.stdout).contains("://[fd00::7]:"), "{explained:?}");
+}
+
+#[test]
 fn refused_storage_is_reported() {
     let cluster = with_mounted_certificate();
     // For a controller without a metadata log, `init` would first query the others.

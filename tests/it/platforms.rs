@@ -80,6 +80,74 @@ fn init_writes_the_log_configurations_that_kafka_is_given() {
 }
 
 #[test]
+fn init_writes_the_levels_of_the_usual_variables() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    let levels = [("KAFKA_LOG4J_ROOT_LOGLEVEL", "warn"), ("KAFKA_LOG4J_LOGGERS", "kafka.request.logger=DEBUG")];
+    let output = cluster.init(&[POD_VARIABLE, levels[0], levels[1]]);
+    assert_exit(&output, 0, &[]);
+    assert!(!text(&output.stderr).contains("KAFKA_LOG4J"), "{output:?}");
+    let read = |file: &str| fs::read_to_string(cluster.path("pods/demo-0/run").join(file)).unwrap();
+    assert!(read("log4j.properties").ends_with("rootLogger=WARN, stdout\nlog4j.logger.kafka.request.logger=DEBUG\n"));
+    let second = read("log4j2.properties");
+    assert!(second.contains("\nrootLogger.level=WARN\n"), "{second}");
+    // Only the same key replaces the level that the file has for this logger.
+    let levels =
+        Vec::from_iter(second.lines().filter_map(|line| line.strip_prefix("logger.kafka_request_logger.level=")));
+    assert_eq!(levels, ["WARN", "DEBUG"]);
+    assert!(!read("server.properties").contains("log4j"));
+
+    let output = cluster.init(&[POD_VARIABLE, ("KAFKA_LOG4J_ROOT_LOGLEVEL", "LOUD")]);
+    assert_exit(&output, 0, &["without effect (image profile apache): KAFKA_LOG4J_ROOT_LOGLEVEL"]);
+    assert!(!read("log4j2.properties").contains("LOUD"));
+}
+
+#[test]
+fn levels_reach_init_or_are_reported_as_without_effect() {
+    let level = "{name: KAFKA_LOG4J_ROOT_LOGLEVEL, value: WARN}";
+    let with = |more: &str| with_kafka_field(&fixture("openshift-no-user"), &format!("env: [{level}{more}]"));
+    let result = injected(&with(""));
+    let of_init = &template(&result)["spec"]["initContainers"][0]["env"];
+    assert_eq!(find(of_init, "name", "KAFKA_LOG4J_ROOT_LOGLEVEL")["value"], "WARN");
+
+    let own_folder = ", {name: LOG_DIR, value: /logs}";
+    let warning = warnings(&with(own_folder));
+    assert!(warning.contains("KAFKA_LOG4J_ROOT_LOGLEVEL has no effect"), "{warning}");
+    let advice = warning.split_once("KAFKA_LOG4J_OPTS with ").unwrap().1.lines().next().unwrap();
+    let advised = with(&format!("{own_folder}, {{name: KAFKA_LOG4J_OPTS, value: '{advice}'}}"));
+    for manifest in [with(""), result, advised] {
+        assert!(!warnings(&manifest).contains("KAFKA_LOG4J"), "{manifest}");
+    }
+}
+
+#[test]
+fn log_of_the_garbage_collector_is_off_also_after_0_8_0() {
+    let own_options = "env: [{name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=30 -Dlog4j2.configurationFile=/a}]";
+    for manifest in [fixture("openshift-no-user"), with_kafka_field(&fixture("openshift-no-user"), own_options)] {
+        let result = injected(&manifest);
+        assert!(!result.contains("-loggc"), "{result}");
+        let earlier = replaced(&result, "-name kafkaServer ", "-name kafkaServer -loggc ");
+        assert_eq!(template(&injected(&earlier)), template(&result));
+        assert!(!run(&["uninject"], &earlier).0.contains("EXTRA_ARGS"));
+    }
+}
+
+#[test]
+fn only_pods_that_need_it_get_the_address_of_the_machine() {
+    let plain = fixture("openshift-no-user");
+    let listeners = "    listeners:\n    - {name: CONTROLLER, port: 9093, for: [controllers]}\n    \
+        - {name: INTERNAL, port: 9091, for: [brokers]}\n    \
+        - {name: OUT, port: 9094, for: [clients], advertisedHost: '{hostIp}', advertisedPort: '{30100+nodeId}'}\n";
+    let result = injected(&replaced(&plain, "    pools:", &format!("{listeners}    pools:")));
+    for container in template(&result)["spec"]["initContainers"].as_array().unwrap() {
+        let variable = find(&container["env"], "name", "POD_HOST_IP");
+        assert_eq!(variable["valueFrom"]["fieldRef"]["fieldPath"], "status.hostIP");
+    }
+    for manifest in [plain, replaced(&result, "{hostIp}", "kafka.example.com")] {
+        assert!(!injected(&manifest).contains("HOST_IP"));
+    }
+}
+
+#[test]
 fn logging_of_the_user_is_not_replaced() {
     let check = |manifest: String, want: &[&str]| {
         let before = template(&manifest);
@@ -100,6 +168,8 @@ fn logging_of_the_user_is_not_replaced() {
     check(variable("{name: EXTRA_ARGS, value: ''}"), &["LOG_DIR"]);
     check(with_mount(&plain, "/opt/kafka/config/log4j2.yaml"), &["LOG_DIR"]);
     check(with_mount(&plain, "/opt/kafka/config"), &["LOG_DIR"]);
+    check(with_mount(&plain, "/mnt/shared/config/log4j2.yaml"), &["LOG_DIR", "EXTRA_ARGS"]);
+    check(with_mount(&plain, "/etc/confluent/docker/log4j2.yaml.template"), &["LOG_DIR", "EXTRA_ARGS"]);
     check(variable("{name: LOG_DIR, value: /logs}"), &[]);
     check(with_mount(&plain, "/opt/kafka/logs"), &[]);
     let env_from = "envFrom: [{configMapRef: {name: a}}]";

@@ -1,5 +1,6 @@
 //! Runs `kraftlet signer` with a fake API server, and fetches certificates from it.
 
+use std::net::IpAddr;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
@@ -16,6 +17,23 @@ use crate::support::signer_bench::{
     BUNDLE, CONFIG_MAP, POD, SECRET, SETTINGS, SignerTestBench, TRUST, create_user_ca, request, token,
 };
 use crate::support::wait::wait_for;
+
+#[test]
+fn pod_gets_only_the_address_of_its_own_machine() {
+    let bench = SignerTestBench::start(&[]);
+    let set_name = |name: &str| {
+        let settings = SETTINGS.replace("lifetime: 2h", &format!("lifetime: 2h, names: ['{name}']"));
+        bench.objects.edit(CONFIG_MAP, |config_map| config_map["data"]["cluster.yaml"] = json!(settings));
+    };
+    bench.fetch().unwrap();
+    set_name("{hostIp}");
+    assert!(bench.fetch_error().ends_with("[PodAddressUnknown]"));
+
+    bench.objects.edit(POD, |pod| pod["status"]["hostIP"] = json!("192.0.2.11"));
+    assert_eq!(bench.fetch().unwrap().leaf().ip_addresses(), [IpAddr::from([192, 0, 2, 11])]);
+    set_name("192.0.2.12");
+    assert!(bench.fetch_error().ends_with("[NameNotPermitted]"));
+}
 
 #[test]
 fn pod_gets_the_leaf_of_its_settings_and_published_trust() {

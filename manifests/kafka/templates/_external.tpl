@@ -76,6 +76,7 @@ beside the keys of the root. All templates that read .external need that context
       {{- $_ := set . "servicePort" (eq $external.type "LoadBalancer" | ternary .port $listener.port) }}
       {{- $_ := set . "service" (print .name "-external" $external.suffix) }}
       {{- $_ := set . "revisions" $revisions }}
+      {{- $_ := set . "isOfMachine" (regexMatch `\{ *hostIp *\}` .host) }}
     {{- end }}
   {{- end }}
   {{- toJson $addresses }}

@@ -30,7 +30,7 @@ The certificate "{{ $name }}" {{ if or $certificate.source.secret $certificate.s
       {{- range . }}
   {{ . }}
         {{- $isOtherService := and (contains ".svc" .) (not (regexMatch $ownService .)) }}
-        {{- if and $isFromSigner (or $isOtherService (include "kraftlet.kafka.isOutside" (list $ .))) }}
+        {{- if and $isFromSigner (ne (nospace .) "{hostIp}") (or $isOtherService (include "kraftlet.kafka.isOutside" (list $ .))) }}
           {{- $toPermit = append $toPermit (contains "{" . | ternary ".DOMAIN" .) }}
         {{- end }}
       {{- end }}

@@ -12,7 +12,8 @@ metadata:
   {{- include "kraftlet.kafka.externalMetadata" (dict "root" $ "address" . "annotations" $external.annotations) | nindent 2 }}
 spec:
   type: {{ $external.type }}
-  {{- with and (ne $external.type "ClusterIP") $external.externalTrafficPolicy }}
+  {{- /* Another machine would forward to a broker whose certificate lacks that machine's address, which ends a Java client. */}}
+  {{- with and (ne $external.type "ClusterIP") (.isOfMachine | ternary "Local" $external.externalTrafficPolicy) }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
   {{- with and (eq $external.type "LoadBalancer") $external.loadBalancerClass }}

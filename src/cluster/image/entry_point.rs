@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::base::reporting::quoted;
+use crate::cluster::image::console_log::{LEVEL_VARIABLES, parse_levels};
 use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::Cluster;
@@ -23,6 +24,8 @@ enum VariablePurpose {
     Property,
     /// The cluster id with which the entry point formats the storage.
     ClusterId,
+    /// Valid levels for Kafka's log.
+    LogLevels,
     /// Another task of the entry point, or of that of another image; no effect with kraftlet.
     EntryPoint,
     /// Not read by the entry point, but by Kafka's start scripts, which run as before, or by other programs.
@@ -38,8 +41,6 @@ const EVERY_IMAGE: &[&str] = &[
     "KAFKA_INITIAL_CONTROLLERS",
     "KAFKA_JMX_HOSTNAME",
     "KAFKA_JMX_PORT",
-    "KAFKA_LOG4J_LOGGERS",
-    "KAFKA_LOG4J_ROOT_LOGLEVEL",
     "KAFKA_PASSWORD",
     "KAFKA_SCRAM_256_PASSWORDS",
     "KAFKA_SCRAM_256_USERS",
@@ -104,7 +105,7 @@ pub fn properties_from_variables(
                     None => {}
                 }
             }
-            VariablePurpose::ClusterId | VariablePurpose::Other => {}
+            VariablePurpose::ClusterId | VariablePurpose::LogLevels | VariablePurpose::Other => {}
         }
     }
     if findings.is_empty() { Ok(lines) } else { Err(findings) }
@@ -115,7 +116,7 @@ pub(crate) fn variable_key(variable: &str, profile: ImageProfile) -> Option<Stri
     match purpose(variable, "", profile) {
         VariablePurpose::ClusterId => Some("cluster.id".to_owned()),
         VariablePurpose::Property | VariablePurpose::EntryPoint => property_key(variable, profile, &[]),
-        VariablePurpose::Other => None,
+        VariablePurpose::LogLevels | VariablePurpose::Other => None,
     }
 }
 
@@ -131,7 +132,7 @@ pub fn variables_without_effect(environment: &BTreeMap<String, String>, profile:
 /// order. The kubelet does not replace a reference to a missing variable: a password would then be `$(ADMIN_PASSWORD)`.
 pub fn used_by_init(variables: &[Value], profile: ImageProfile) -> Vec<&Value> {
     let is_used =
-        |name: &&str| matches!(purpose(name, "", profile), VariablePurpose::Property | VariablePurpose::ClusterId);
+        |name: &&str| !matches!(purpose(name, "", profile), VariablePurpose::EntryPoint | VariablePurpose::Other);
     let mut next: Vec<&str> = variables.iter().filter_map(|one| text(one, "name")).filter(is_used).collect();
     // Only values with a dollar sign can lead to further variables. Most pods have none.
     let mut by_name: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -205,6 +206,9 @@ fn purpose(variable: &str, value: &str, profile: ImageProfile) -> VariablePurpos
         ("KAFKA_CLUSTER_ID" | "KAFKA_KRAFT_CLUSTER_ID", _)
         | ("CLUSTER_ID", ImageProfile::Apache | ImageProfile::Confluent) => VariablePurpose::ClusterId,
         ("KAFKA_DEBUG" | "KAFKA_HOME" | "KAFKA_MODE" | "KAFKA_VERSION", _) => VariablePurpose::Other,
+        _ if LEVEL_VARIABLES.contains(&variable) => {
+            parse_levels(variable, value).map_or(VariablePurpose::EntryPoint, |_| VariablePurpose::LogLevels)
+        }
         // confluentinc/kafka-images, kafka/include/etc/confluent/docker/configure.
         ("KAFKA_SSL_KEY_CREDENTIALS", ImageProfile::Confluent) => VariablePurpose::EntryPoint,
         // cp-server makes properties of `CONFLUENT_METRICS_*` and `CONFLUENT_SUPPORT_*` (kafka.properties.template).

@@ -29,7 +29,7 @@ pub fn read_environment() -> (BTreeMap<String, String>, Vec<String>) {
 /// The content of the files in `folder`, by file name. Missing files are skipped.
 pub fn read_downward_api(folder: &Path) -> io::Result<BTreeMap<String, String>> {
     let mut files = BTreeMap::new();
-    for name in ["name", "namespace", "ip", "node", "zone"] {
+    for name in ["name", "namespace", "ip", "host-ip", "node", "zone"] {
         match disk::read(&folder.join(name), SymlinkHandling::Follow, MAX_FILE_BYTES) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             text => drop(files.insert(name.to_owned(), String::from_utf8_lossy(&text?).into_owned())),

@@ -16,11 +16,16 @@ pub struct PodMetadata {
     pub namespace: Option<String>,
     /// `status.podIP`.
     pub ip: Option<IpAddr>,
+    /// `status.hostIP`.
+    pub host_ip: Option<IpAddr>,
     /// `spec.nodeName`.
     pub node_name: Option<String>,
     /// The zone of the pod's machine, from the pod's label or else from the webhook's annotation.
     pub zone: Option<String>,
 }
+
+/// Not `HOST_IP`: many manifests have that variable, and `init` gets those that Kafka's properties refer to.
+pub const HOST_IP_VARIABLE: &str = "POD_HOST_IP";
 
 /// Combines the environment with the files in the folder of the downward API. `files` has their content by name.
 pub fn parse_pod_metadata(
@@ -42,17 +47,19 @@ pub fn parse_pod_metadata(
         let wanted = "want the pod's name, <stateful-set>-<ordinal>";
         invalid(format!("POD_NAME is not set, and there is no file {folder}/name; {wanted}"))
     })?;
-    let parse_ip = |text: String| {
-        text.parse::<IpAddr>().map_err(|_| {
-            let is_in_environment = trimmed(environment, "POD_IP").is_some();
-            let origin = if is_in_environment { "POD_IP".to_owned() } else { format!("{folder}/ip") };
+    let read_ip = |variable: &str, file: &str| {
+        let Some(text) = read_value(variable, file)? else { return Ok(None) };
+        text.parse::<IpAddr>().map(Some).map_err(|_| {
+            let is_in_environment = trimmed(environment, variable).is_some();
+            let origin = if is_in_environment { variable.to_owned() } else { format!("{folder}/{file}") };
             invalid(format!("{origin}: {text:?} is not an IP address"))
         })
     };
     Ok(PodMetadata {
         name: name.parse::<PodName>().map_err(|error| invalid(format!("POD_NAME: {error}")))?,
         namespace: read_value("POD_NAMESPACE", "namespace")?,
-        ip: read_value("POD_IP", "ip")?.map(parse_ip).transpose()?,
+        ip: read_ip("POD_IP", "ip")?,
+        host_ip: read_ip(HOST_IP_VARIABLE, "host-ip")?,
         node_name: read_value("NODE_NAME", "node")?,
         zone: read_value("POD_ZONE", "zone")?.or_else(|| trimmed(environment, "NODE_ZONE")),
     })

@@ -157,6 +157,7 @@ impl RunningNode {
             name,
             namespace: field("/metadata/namespace"),
             ip: field("/status/podIP").and_then(|ip| ip.parse().ok()),
+            host_ip: field("/status/hostIP").and_then(|ip| ip.parse().ok()),
             node_name: field("/spec/nodeName"),
             zone: field(ZONE_LABEL),
         };

@@ -70,7 +70,6 @@ pub(crate) fn adopt(
             json!([script, format!("{}/server.properties", cluster.templates.run_folder)]),
         );
     }
-    draft.notes.extend(lost_log_levels(set, &variables));
     draft.notes.extend(closed_jmx_port(set, &container));
     draft.notes.extend(lost_jvm_options(set, &container));
     let mut template = running.clone();
@@ -180,18 +179,6 @@ fn closed_jmx_port(set: &RunningStatefulSet, container: &Map<String, Value>) -> 
     let name = object_name(&set.object);
     (!stays_open).then(|| {
         format!("the JMX port of Kafka in {name} will be closed; to keep it, set the variable JMX_PORT to {port}")
-    })
-}
-
-/// An entry point writes these variables to the configuration of the log, so no property or option shows their loss.
-fn lost_log_levels(set: &RunningStatefulSet, removed: &[&str]) -> Option<String> {
-    let lost = Vec::from_iter(removed.iter().copied().filter(|name| name.starts_with("KAFKA_LOG4J_")));
-    (!lost.is_empty()).then(|| {
-        format!(
-            "Kafka in {} will log without the levels of {}; to keep them, name a file with them in KAFKA_LOG4J_OPTS",
-            object_name(&set.object),
-            lost.join(", ")
-        )
     })
 }
 

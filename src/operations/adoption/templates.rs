@@ -56,6 +56,7 @@ fn render(template: &Template, node: &RunningNode) -> Result<String, TemplateErr
             TemplateVariable::Pod => Some(facts.name.to_string()),
             TemplateVariable::Service => Some(node.service.clone()),
             TemplateVariable::PodIp => facts.ip.map(|ip| ip.to_string()),
+            TemplateVariable::HostIp => facts.host_ip.map(|ip| ip.to_string()),
             TemplateVariable::NodeName => facts.node_name.clone(),
             TemplateVariable::StatefulSet
             | TemplateVariable::Namespace

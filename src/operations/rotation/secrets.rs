@@ -16,6 +16,7 @@ use crate::operations::rotation::lost_names::{LostNames, lost_names};
 use crate::program::{CommandError, Exit, whole_time};
 use crate::session::{ClusterSession, StepError};
 use crate::state::{ALLOWED_NAMES, CaOwner, CaSecret, IssuingCa, NodeNames, SecretWriter};
+use crate::workloads::Pod;
 use crate::{session, state};
 
 pub(crate) struct CaSecrets<'a> {
@@ -40,9 +41,10 @@ const IMPORT_PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 impl<'a> CaSecrets<'a> {
     pub(crate) async fn new(session: &'a ClusterSession, settings: &Cluster) -> Result<Self, CommandError> {
         let (namespace, owner) = session::ca_place(session).await?;
-        let (ip, machine) = session.pods.first().map(|pod| (pod.ip(), pod.machine())).unwrap_or_default();
-        let node_names = NodeNames::of_settings(settings, session.api.namespace(), ip, machine);
-        let first_nodes = state::first_nodes(settings, session.api.namespace(), ip, machine);
+        let mut pods = session.pods.iter().map(|pod| Pod::clone(pod));
+        let pod = pods.find(|pod| !pod.ip().is_empty()).unwrap_or_default();
+        let node_names = NodeNames::of_settings(settings, session.api.namespace(), &pod);
+        let first_nodes = state::first_nodes(settings, session.api.namespace(), &pod);
         Ok(Self { session, owner, namespace, node_names, first_nodes })
     }
 

@@ -30,7 +30,7 @@ pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, Repor
     })
 }
 
-/// The bootstrap address, or else the addresses of the brokers. The pods are needed for `{podIp}` and `{nodeName}`, which the settings cannot know.
+/// The bootstrap address, or else the addresses of the brokers. The pods are needed for variables such as `{hostIp}`, which the settings cannot know.
 pub(crate) fn bootstrap_servers(
     pods: &[ClusterPod],
     namespace: &str,

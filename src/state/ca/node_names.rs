@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::{Cluster, ClusterNode, certificate_names, node_specific_name};
-use crate::kubernetes::PodMetadata;
 use crate::pki::Host;
 use crate::state::ca::owner::CaOwner;
 use crate::state::ca::secret::CaSecret;
+use crate::workloads::Pod;
 
 /// Host names, separated by spaces. It is empty if they are unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,11 +19,11 @@ pub struct NodeNames(String);
 const MAX_BYTES: usize = 1024;
 
 impl NodeNames {
-    /// The names of the first node of each pool, in all certificates from the signer. `ip` and `machine` are those of any
-    /// pod of the cluster, for the names that depend on them.
-    pub(crate) fn of_settings(cluster: &Cluster, namespace: &str, ip: &str, machine: &str) -> Self {
+    /// The names of the first node of each pool, in all certificates from the signer. `pod` is any pod of the cluster,
+    /// for the names that depend on its addresses or its machine.
+    pub(crate) fn of_settings(cluster: &Cluster, namespace: &str, pod: &Pod) -> Self {
         let mut hosts = BTreeSet::new();
-        for node in first_nodes(cluster, namespace, ip, machine) {
+        for node in first_nodes(cluster, namespace, pod) {
             for certificate in cluster.certificates.values().filter(|one| one.is_from_signer()) {
                 match certificate_names(cluster, &node, certificate) {
                     Ok(names) => hosts.extend(names),
@@ -72,16 +72,10 @@ impl NodeNames {
     }
 }
 
-/// The first node of each pool, with this address and machine.
-pub(crate) fn first_nodes(cluster: &Cluster, namespace: &str, ip: &str, machine: &str) -> Vec<ClusterNode> {
-    let pods = cluster.pools.iter().filter_map(|pool| pool.pods().next()).map(|name| PodMetadata {
-        name,
-        namespace: Some(namespace.to_owned()),
-        ip: ip.parse().ok(),
-        node_name: Some(machine.to_owned()).filter(|name| !name.is_empty()),
-        zone: None,
-    });
-    pods.filter_map(|pod| cluster.node(&pod).ok()).collect()
+/// The first node of each pool, with the addresses and the machine of `pod`.
+pub(crate) fn first_nodes(cluster: &Cluster, namespace: &str, pod: &Pod) -> Vec<ClusterNode> {
+    let names = cluster.pools.iter().filter_map(|pool| pool.pods().next());
+    names.filter_map(|name| cluster.node(&pod.facts_as(name, namespace)).ok()).collect()
 }
 
 /// Whether a user's CA may sign this name of a node. The signer also checks that the Service is the pod's own.

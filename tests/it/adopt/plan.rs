@@ -339,12 +339,13 @@ fn what_only_the_entry_point_has_set_up_is_named() {
         ("OTHER", "", "-Dcom.sun.management.jmxremote.authenticate=false", None),
         ("OTHER", "", "-Xmx6g", Some("without -Xmx6g;")),
         ("KAFKA_HEAP_OPTS", "-Xmx6g", "-Xmx6g", None),
-        ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN", "-Xmx1G", Some("without the levels of KAFKA_LOG4J_ROOT_LOGLEVEL;")),
+        ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN", "-Xmx1G", None),
     ] {
         let mut set = RunningSet::hand_made();
         set.object["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": variable, "value": value}]);
         let process = format!("/\0java\0{option}\0kafka.Kafka\0server.properties\0");
         let printed = printed(&check(&running_as(process.as_bytes(), &[set]), want.as_slice()));
         assert_eq!(printed.matches("Kafka in events will").count(), usize::from(want.is_some()), "{printed}");
+        assert!(!printed.contains("loses the variables KAFKA_LOG4J"), "{printed}");
     }
 }

@@ -121,8 +121,7 @@ fn clients_and_log(kafka: &KafkaPods<'_>) -> Result<()> {
         kafka.context.verify(&format!("the console has lines of {logger}"), log.contains(logger))?;
     }
     let files = in_kafka(kafka, "busybox ls /opt/kafka/logs")?;
-    let claim = "the garbage collector writes the only log file";
-    kafka.context.verify_observed(claim, files.trim() == "kafkaServer-gc.log", &files)
+    kafka.context.verify_observed("Kafka writes no log file", files.trim().is_empty(), &files)
 }
 
 fn in_kafka(kafka: &KafkaPods<'_>, script: &str) -> Result<String> {

@@ -116,7 +116,7 @@ fn start_workload(node: &GuideNode, listener: &str, login: &str) -> Result<Workl
     let client = node.cluster.client_with(|written| written.replace(":9092", &port) + login)?;
     let properties = node.cluster.folder.join(format!("{listener}.properties"));
     fs::copy(client.properties, &properties)?;
-    Workload::on_topic(&node.cluster, node.token_client("LoadClient"), &properties, listener, 20)
+    Workload::on_topic(&node.cluster.folder, node.token_client("LoadClient"), &properties, listener, 20)
 }
 
 fn check_clients(context: &CaseContext<'_>, node: &GuideNode, admits_strangers: bool) -> Result<()> {

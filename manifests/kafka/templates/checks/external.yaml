@@ -45,7 +45,14 @@
     {{- include "kraftlet.kafka.externalMessage" (list $ (printf "%s cannot route the host %s; want DNS names, and an advertisedHost such as \"{pod}.kafka.example.com\"" $proxy .host)) | fail }}
   {{- end }}
 
+  {{- if and .isOfMachine (or (ne $external.type "NodePort") (eq ($external.externalTrafficPolicy | default "") "Cluster")) }}
+    {{- include "kraftlet.kafka.externalMessage" (list $ (printf "the address %s needs a port that only the broker's own machine serves; want external.type NodePort, and no external.externalTrafficPolicy" .host)) | fail }}
+  {{- end }}
+
   {{- $address := empty $proxy | ternary (print .host ":" .port) .host }}
+  {{- if and .isOfMachine .pool (has $address $taken) }}
+    {{- include "kraftlet.kafka.externalMessage" (list $ (printf "two brokers on one machine would advertise %s on external.listener %s; want advertisedPort: \"{%d+nodeId}\"" $address $listener.name (int $external.firstNodePort))) | fail }}
+  {{- end }}
   {{- if and (has $address $taken) (not (contains "{" $address)) }}
     {{- if .pool }}
       {{- $ofPort := and (not $proxy) (printf ", or advertisedPort: \"{%d+nodeId}\"" (int $external.firstNodePort)) | default "" }}
