@@ -22,6 +22,7 @@ mod fleet;
 mod from_git;
 mod getting_started;
 mod guides;
+mod host_ip;
 mod incident;
 mod silence;
 pub(super) mod journey;
@@ -176,6 +177,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         benchmark("rotation/combined", COMBINED_PODS, rotation_benchmark::combined),
         benchmark("rotation/dedicated", machines::PODS, rotation_benchmark::dedicated),
         case(USUAL, "machines", machines::PODS, machines::run).needs(WORKERS),
+        case(USUAL, "host-ip", COMBINED_PODS, host_ip::run).needs(WORKERS).needs_programs(&[apt::KCAT]),
         examples("from-git/flux", from_git::with_flux),
         examples("from-git/argo", from_git::with_argo).needs([Prerequisite::Conda(REDIS)]),
         from_git("from-git/kustomization", from_git::with_kustomization),
