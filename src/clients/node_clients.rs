@@ -3,9 +3,10 @@
 //! The SSL engine writes them (`ClientTable.java`), and the agent passes them on at its orders port. Both documents are
 //! untrusted input. A key never changes its meaning, so a reader takes the keys that it needs from any format version.
 
+use std::net::IpAddr;
 use std::time::SystemTime;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::named_enum;
 use crate::base::reporting::open_enum::OpenEnum;
@@ -67,6 +68,7 @@ pub struct ObservedClient {
 #[serde(rename_all = "camelCase")]
 pub struct ClientAddress {
     /// The IP address that the node sees, which can be that of a proxy.
+    #[serde(deserialize_with = "short_address")]
     pub address: BoundedText,
     #[serde(with = "json_format")]
     pub last_handshake_at: SystemTime,
@@ -79,6 +81,7 @@ pub struct FailedHandshakes {
     pub listener: BoundedText,
     #[serde(with = "open_enum")]
     pub cause: FailureCause,
+    #[serde(deserialize_with = "short_address")]
     pub address: BoundedText,
     /// What the client has sent. It is not verified.
     pub certificate: Option<PresentedCertificate>,
@@ -152,4 +155,10 @@ impl FailureCause {
 
 fn principal_of(certificate: Option<&PresentedCertificate>) -> String {
     certificate.map_or_else(|| "(no certificate)".to_owned(), |certificate| format!("User:{}", certificate.subject))
+}
+
+/// Java prints all eight groups of an IPv6 address. kubectl prints the short form (RFC 5952), by which people search.
+fn short_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BoundedText, D::Error> {
+    let text = BoundedText::deserialize(deserializer)?;
+    Ok(text.as_str().parse::<IpAddr>().map_or(text, BoundedText::new))
 }

@@ -109,6 +109,22 @@ fn clients_are_merged_and_their_names_stay_text() {
 }
 
 #[test]
+fn ipv6_addresses_are_printed_as_kubectl_prints_them() {
+    let proxied = confirming_cluster();
+    let mut list = proxied.agents.lock().unwrap()["events-0"][CLIENTS_PATH].1.clone();
+    let failure = |address: &str| {
+        json!({"listener": "CLIENT", "cause": "NotTls", "address": address, "detail": "", "count": 1,
+            "lastFailedAt": list["observingSince"]})
+    };
+    list["failures"] = json!(["2001:db8:0:0:1:0:0:a", "10.0.0.8", "fe80:0:0:0:0:0:0:1%2"].map(failure));
+    set_response(&proxied, "events-0", &[CLIENTS_PATH], (200, list));
+
+    for line in ["clients", "clients --output json"] {
+        check(&proxied, line, 0, &["fd00::7", "2001:db8::1:0:0:a", "10.0.0.8", "fe80:0:0:0:0:0:0:1%2"]);
+    }
+}
+
+#[test]
 fn revocation_is_stored_confirmed_and_recorded_once() {
     let proxied = confirming_cluster();
     check(&proxied, "revoke --list", 0, &["2/2, not stored"]);

@@ -4,8 +4,9 @@
   {{- with $listener := include "kraftlet.kafka.externalListener" . | fromJson }}
     {{- range include "kraftlet.kafka.externalAddresses" $ | fromJsonArray }}
       {{- if not .pool }}
+        {{- $host := contains ":" .host | ternary (trimAll "[]" .host | printf "[%s]") .host }}
 
-Bootstrap address outside Kubernetes: {{ .host }}:{{ eq $.external.type "NodePort" | ternary .nodePort .port }} (listener {{ $listener.name }})
+Bootstrap address outside Kubernetes: {{ $host }}:{{ eq $.external.type "NodePort" | ternary .nodePort .port }} (listener {{ $listener.name }})
       {{- end }}
     {{- end }}
     {{- $protocol := .securityProtocol | default "SSL" }}
