@@ -197,6 +197,10 @@
 
 # Proxies, and the bootstrap address outside Kubernetes
 - values:
+    external: {listener: OUT, type: LoadBalancer, bootstrap: {host: "2001:db8::5"}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
+  note: "outside Kubernetes: [2001:db8::5]:443"
+- values:
     external: {listener: OUT, firstNodePort: 31200, bootstrap: {host: kafka.example.com}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
   want:
@@ -439,6 +443,9 @@
   note: '["events-0.example.com","events-0.example.org","former.example.net","kafka.example.org"]'
 
 # Recipes. `properties` are lines of server.properties.
+- recipe: Let consumers read in their own zone
+  properties: [replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector]
+  want: {}
 - recipe: Set tolerations for one pool
   properties: []
   want:

@@ -1,5 +1,6 @@
 //! The certificates and the kubeconfigs of the Kubernetes cluster.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -45,9 +46,10 @@ pub fn create(folder: &Path, api_ip: &str, node_ip: &str) -> Result<OpensslPki> 
 
 /// Writes `<name>.kubeconfig` to `folder`, for the client with the leaf `name`.
 pub fn write_kubeconfig(pki: &OpensslPki, folder: &Path, name: &str, server_ip: &str) -> Result<PathBuf> {
+    let server = SocketAddr::new(server_ip.parse()?, 6443);
     let kubeconfig = format!(
         "apiVersion: v1\nkind: Config\n\
-         clusters: [{{name: test, cluster: {{server: \"https://{server_ip}:6443\", certificate-authority: {}}}}}]\n\
+         clusters: [{{name: test, cluster: {{server: \"https://{server}\", certificate-authority: {}}}}}]\n\
          users: [{{name: me, user: {{client-certificate: {}, client-key: {}}}}}]\n\
          contexts: [{{name: test, context: {{cluster: test, user: me}}}}]\ncurrent-context: test\n",
         pki.certificate("ca").display(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -196,7 +197,8 @@ impl<'a> KafkaPods<'a> {
         let place = self.field("pod", pod, "{.spec.nodeName} {.status.podIP}")?;
         let (machine, ip) = place.trim().split_once(' ').with_context(|| format!("{pod} has no IP address"))?;
         // A NetworkPolicy does not apply to the pod's own machine.
-        let mut curl = self.cluster.machine(machine)?.host.curl(&format!("http://{ip}:9640/v1/status"));
+        let url = format!("http://{}/v1/status", SocketAddr::new(ip.parse()?, 9640));
+        let mut curl = self.cluster.machine(machine)?.host.curl(&url);
         Ok(serde_json::from_str(&output_of(&mut curl)?)?)
     }
 

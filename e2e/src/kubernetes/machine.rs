@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use crate::kubernetes::network::{DNS_IP, NODE_IP, NetworkHost, POD_CIDR, SERVICE_CIDR};
-use crate::kubernetes::{certificates, write_file};
+use crate::kubernetes::network::{ClusterAddresses, IPV4, NetworkHost};
+use crate::kubernetes::{KubernetesSetup, certificates, write_file};
 use crate::machine::cgroups::CgroupMounts;
 use crate::machine::kubernetes_programs;
 use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
@@ -43,8 +43,7 @@ pub struct KubernetesMachine {
     number: u8,
     /// The folder of the control plane.
     cluster_folder: PathBuf,
-    release: KubernetesRelease,
-    delays: KubernetesDelays,
+    setup: KubernetesSetup,
     programs: KubernetesPrograms,
     pki: OpensslPki,
 }
@@ -54,8 +53,7 @@ impl KubernetesMachine {
     pub fn first(
         cluster_folder: &Path,
         network: &str,
-        release: KubernetesRelease,
-        delays: KubernetesDelays,
+        setup: KubernetesSetup,
         programs: &KubernetesPrograms,
         pki: &OpensslPki,
     ) -> Self {
@@ -65,8 +63,7 @@ impl KubernetesMachine {
             host: NetworkHost::new(network, cluster_folder.join("log").join(FIRST_MACHINE)),
             number: 0,
             cluster_folder: cluster_folder.to_owned(),
-            release,
-            delays,
+            setup,
             programs: programs.clone(),
             pki: pki.clone(),
         }
@@ -74,6 +71,7 @@ impl KubernetesMachine {
 
     /// Creates a worker with its own network namespace. This machine routes its packets.
     pub fn connect_worker(&self, number: u8, zone: &str) -> Result<Self> {
+        ensure!(self.setup.addresses == IPV4, "workers need IPv4");
         let name = format!("worker-{number}");
         let network = format!("{}-{name}", self.host.network);
         let worker = Self {
@@ -82,8 +80,7 @@ impl KubernetesMachine {
             zone: zone.to_owned(),
             number,
             cluster_folder: self.cluster_folder.clone(),
-            release: self.release,
-            delays: self.delays,
+            setup: self.setup,
             programs: self.programs.clone(),
             pki: self.pki.clone(),
         };
@@ -98,7 +95,8 @@ impl KubernetesMachine {
         ))?;
         worker.host.run_script(&format!(
             "ip addr add {ip}/24 dev eth0; ip link set eth0 up; \
-             for target in 172.30.0.0/16 {POD_CIDR} {SERVICE_CIDR}; do ip route add $target via {router}; done"
+             for target in 172.30.0.0/16 {} {}; do ip route add $target via {router}; done",
+            IPV4.pods, IPV4.services
         ))?;
         Ok(worker)
     }
@@ -107,15 +105,16 @@ impl KubernetesMachine {
     pub fn install(&self) -> Result<()> {
         fs::create_dir_all(self.etc().join("cni"))?;
         let name = &self.name;
+        let ClusterAddresses { any, node, pods, .. } = self.setup.addresses;
         let subject = format!("system:node:{name}/O=system:nodes");
         self.pki.leaf("ca", name, &subject, &format!("DNS:{name},IP:{}", self.ip()), TWENTY_DAYS)?;
-        certificates::write_kubeconfig(&self.pki, &self.cluster_folder, name, NODE_IP)?;
+        certificates::write_kubeconfig(&self.pki, &self.cluster_folder, name, node)?;
         self.configure_containerd()?;
         self.configure_kubelet()?;
         let proxy = format!(
             "apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\nmode: iptables\n\
-             clientConnection: {{kubeconfig: {}}}\nhostnameOverride: {name}\nclusterCIDR: {POD_CIDR}\n\
-             conntrack: {{maxPerCore: 0, min: 0}}\n",
+             clientConnection: {{kubeconfig: {}}}\nhostnameOverride: {name}\nclusterCIDR: {pods}\n\
+             bindAddress: '{any}'\nconntrack: {{maxPerCore: 0, min: 0}}\n",
             self.kubeconfig("proxy")
         );
         write_file(&self.etc(), "proxy.yaml", &proxy).map(drop)
@@ -142,8 +141,8 @@ impl KubernetesMachine {
             let program = kubernetes_programs::build("network-policies")?.join("network-policies");
             let admin = self.kubeconfig("admin");
             let arguments = format!(
-                "--kubeconfig {admin} --hostname-override {} --service-cluster-ip-range {SERVICE_CIDR}",
-                self.name
+                "--kubeconfig {admin} --hostname-override {} --service-cluster-ip-range {}",
+                self.name, IPV4.services
             );
             self.host.start(&program, &arguments)?;
         }
@@ -209,11 +208,12 @@ impl KubernetesMachine {
     }
 
     fn ip(&self) -> String {
-        format!("172.30.{}.2", self.number)
+        if self.number == 0 { self.setup.addresses.node.to_owned() } else { format!("172.30.{}.2", self.number) }
     }
 
     pub fn pod_cidr(&self) -> String {
-        format!("10.244.{}.0/24", self.number)
+        let addresses = self.setup.addresses;
+        if addresses == IPV4 { format!("10.244.{}.0/24", self.number) } else { addresses.pods.to_owned() }
     }
 
     fn folder(&self) -> PathBuf {
@@ -253,29 +253,30 @@ impl KubernetesMachine {
     fn configure_kubelet(&self) -> Result<()> {
         let cgroup = &self.host.network;
         CgroupMounts::of_machine().create(cgroup)?;
-        let (sync_interval, max_back_off) = match self.delays {
+        let (sync_interval, max_back_off) = match self.setup.delays {
             KubernetesDelays::Short => ("2s", "10s"),
             KubernetesDelays::Default => ("1m", "5m"),
         };
         // From 1.35 on, this needs no feature gate (KEP-5593), and cgroup v1 must be allowed (KEP-5573).
         let back_off = format!("crashLoopBackOff: {{maxContainerRestartPeriod: {max_back_off}}}");
-        let of_release = match self.release {
+        let of_release = match self.setup.release {
             KubernetesRelease::V1_30 => String::new(),
             KubernetesRelease::V1_34 => format!("{back_off}\nfeatureGates: {{KubeletCrashLoopBackOffMax: true}}"),
             KubernetesRelease::V1_37 => format!("{back_off}\nfailCgroupV1: false"),
         };
-        let resolv = write_file(&self.etc(), "resolv.conf", &format!("nameserver {DNS_IP}\n"))?;
+        let ClusterAddresses { any, dns, .. } = self.setup.addresses;
+        let resolv = write_file(&self.etc(), "resolv.conf", &format!("nameserver {dns}\n"))?;
         let folder = self.folder().display().to_string();
         let pki = self.pki.file("").display().to_string();
         let name = &self.name;
         let logs = self.host.logs.display();
         let config = format!(
-            "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\naddress: 0.0.0.0\n\
+            "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\naddress: '{any}'\n\
              {of_release}\ncgroupDriver: cgroupfs\ncgroupRoot: /{cgroup}\n\
              containerRuntimeEndpoint: unix://{}\nfailSwapOn: false\n\
              authentication:\n  anonymous: {{enabled: false}}\n  x509: {{clientCAFile: {pki}/ca.crt}}\n  \
              webhook: {{enabled: true}}\nauthorization: {{mode: Webhook}}\ntlsCertFile: {pki}/{name}.crt\n\
-             tlsPrivateKeyFile: {pki}/{name}.key\nclusterDNS: [{DNS_IP}]\nclusterDomain: cluster.local\n\
+             tlsPrivateKeyFile: {pki}/{name}.key\nclusterDNS: ['{dns}']\nclusterDomain: cluster.local\n\
              resolvConf: {}\nsyncFrequency: {sync_interval}\nimageGCHighThresholdPercent: 100\n\
              evictionHard: {{memory.available: 100Mi, nodefs.available: 1Gi, nodefs.inodesFree: \"1%\", \
              imagefs.available: 1Gi, imagefs.inodesFree: \"1%\"}}\n\

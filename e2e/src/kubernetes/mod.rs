@@ -29,6 +29,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
+use crate::kubernetes::network::ClusterAddresses;
 use crate::kubernetes::node::KubernetesNode;
 use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::process::{
@@ -61,6 +62,7 @@ pub struct KubernetesSetup {
     /// By default that of the run.
     pub profile: Option<BuildProfile>,
     pub delays: KubernetesDelays,
+    pub addresses: ClusterAddresses,
 }
 
 #[derive(Debug)]
@@ -83,7 +85,7 @@ impl KubernetesCluster {
             BuildProfile::Release => images::kraftlet_release(context)?,
         };
 
-        let node = KubernetesNode::start(context, setup.release, setup.delays)?;
+        let node = KubernetesNode::start(context, setup)?;
         node.import_image(&images::pause(context)?)?;
         node.import_image(&image)?;
         node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;

@@ -13,12 +13,38 @@ use crate::wait;
 
 /// The address of the control plane and of its machine. It is on a bridge without ports.
 pub const NODE_IP: &str = "172.30.0.2";
-pub const SERVICE_CIDR: &str = "10.96.0.0/16";
 pub const API_IP: &str = "10.96.0.1";
-pub const DNS_IP: &str = "10.96.0.10";
 
-/// Each machine has a part of it with 256 addresses.
-pub const POD_CIDR: &str = "10.244.0.0/16";
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClusterAddresses {
+    /// Servers listen on it.
+    pub any: &'static str,
+    pub node: &'static str,
+    pub services: &'static str,
+    pub api: &'static str,
+    pub dns: &'static str,
+    pub pods: &'static str,
+}
+
+/// Each machine has a part of `pods` with 256 addresses.
+pub const IPV4: ClusterAddresses = ClusterAddresses {
+    any: "0.0.0.0",
+    node: NODE_IP,
+    services: "10.96.0.0/16",
+    api: API_IP,
+    dns: "10.96.0.10",
+    pods: "10.244.0.0/16",
+};
+
+/// For a cluster without workers.
+pub const IPV6: ClusterAddresses = ClusterAddresses {
+    any: "::",
+    node: "fd00:30::2",
+    services: "fd00:96::/112",
+    api: "fd00:96::1",
+    dns: "fd00:96::a",
+    pods: "fd00:244::/64",
+};
 
 #[derive(Debug)]
 pub struct NetworkHost {

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::Result;
 
 use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
-use crate::kubernetes::network::{API_IP, DNS_IP, NODE_IP, NetworkHost, SERVICE_CIDR};
-use crate::kubernetes::{certificates, write_file};
-use crate::machine::kubernetes_programs::{KubernetesPrograms, KubernetesRelease};
+use crate::kubernetes::network::{ClusterAddresses, IPV6, NetworkHost};
+use crate::kubernetes::{KubernetesSetup, certificates, write_file};
+use crate::machine::kubernetes_programs::KubernetesPrograms;
 use crate::openssl::OpensslPki;
 use crate::process::output_of;
 use crate::repository;
@@ -34,22 +34,22 @@ pub struct KubernetesNode {
 
 impl KubernetesNode {
     /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
-    pub fn start(context: &CaseContext<'_>, release: KubernetesRelease, delays: KubernetesDelays) -> Result<Self> {
+    pub fn start(context: &CaseContext<'_>, setup: KubernetesSetup) -> Result<Self> {
         // No name is the prefix of another one, because kernel objects are released by their prefix.
         let name = format!("k8s-{:03}", STARTED.fetch_add(1, Ordering::Relaxed));
         let network = format!("{}-{name}", run_name(&context.testbed.run_folder));
         let folder = context.testbed.run_folder.join(name);
 
-        let programs = release.programs(&context.testbed.cache)?;
+        let programs = setup.release.programs(&context.testbed.cache)?;
         let host = NetworkHost::new(&network, folder.join("log"));
-        let pki = certificates::create(&folder, API_IP, NODE_IP)?;
-        let machine = KubernetesMachine::first(&folder, &host.network, release, delays, &programs, &pki);
+        let pki = certificates::create(&folder, setup.addresses.api, setup.addresses.node)?;
+        let machine = KubernetesMachine::first(&folder, &host.network, setup, &programs, &pki);
         let node = Self { folder, programs, machine, host, pki };
 
-        node.create_network()?;
-        node.start_api()?;
+        node.create_network(setup.addresses)?;
+        node.start_api(setup.addresses)?;
         node.start_controllers()?;
-        node.start_dns(delays)?;
+        node.start_dns(setup.delays, setup.addresses.dns)?;
         node.machine.install()?;
         node.machine.switch_on()?;
         Ok(node)
@@ -92,17 +92,25 @@ impl KubernetesNode {
         command
     }
 
-    fn create_network(&self) -> Result<()> {
+    fn create_network(&self, addresses: ClusterAddresses) -> Result<()> {
         self.host.create_network()?;
+        if addresses == IPV6 {
+            // With the detection of duplicates, no program could bind a new address at once (RFC 4862).
+            self.host.run_script("sysctl -qw net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0")?;
+        }
+
+        let ClusterAddresses { node, services, dns, .. } = addresses;
+        let prefix = if addresses == IPV6 { 64 } else { 24 };
         // CoreDNS listens on the Service address itself. kube-proxy redirects connections from the node to a Service,
         // but the kernel needs a route first.
         self.host.run_script(&format!(
-            "ip link add node0 type bridge; ip addr add {NODE_IP}/24 dev node0; ip link set node0 up; \
-             ip addr add {DNS_IP}/32 dev node0; ip route add {SERVICE_CIDR} dev node0"
+            "ip link add node0 type bridge; ip addr add {node}/{prefix} dev node0; ip link set node0 up; \
+             ip addr add {dns} dev node0; ip route add {services} dev node0"
         ))
     }
 
-    fn start_api(&self) -> Result<()> {
+    fn start_api(&self, addresses: ClusterAddresses) -> Result<()> {
+        let ClusterAddresses { any, node, services, .. } = addresses;
         let data = self.folder.join("etcd").display().to_string();
         let etcd = format!(
             "--name test --data-dir {data} --logger zap --log-level warn --listen-client-urls http://127.0.0.1:2379 \
@@ -113,8 +121,8 @@ impl KubernetesNode {
         self.host.start(&self.programs.path("etcd"), &etcd)?;
         let pki = self.pki.file("").display().to_string();
         let apiserver = format!(
-            "--etcd-servers http://127.0.0.1:2379 --bind-address 0.0.0.0 --secure-port 6443 \
-             --advertise-address {NODE_IP} --service-cluster-ip-range {SERVICE_CIDR} --authorization-mode Node,RBAC \
+            "--etcd-servers http://127.0.0.1:2379 --bind-address {any} --secure-port 6443 \
+             --advertise-address {node} --service-cluster-ip-range {services} --authorization-mode Node,RBAC \
              --enable-admission-plugins NodeRestriction --client-ca-file {pki}/ca.crt \
              --tls-cert-file {pki}/apiserver.crt --tls-private-key-file {pki}/apiserver.key \
              --service-account-issuer https://kubernetes.default.svc --service-account-key-file {pki}/accounts.key \
@@ -151,7 +159,7 @@ impl KubernetesNode {
         self.host.wait_for("the default service account exists", account)
     }
 
-    fn start_dns(&self, delays: KubernetesDelays) -> Result<()> {
+    fn start_dns(&self, delays: KubernetesDelays, dns: &str) -> Result<()> {
         let (ttl, cache) = match delays {
             KubernetesDelays::Short => (5, ""),
             KubernetesDelays::Default => (30, "cache 30"),
@@ -160,10 +168,10 @@ impl KubernetesNode {
         // There is no upstream server, so all other names get NXDOMAIN. By default CoreDNS would respond with
         // REFUSED.
         let corefile = format!(
-            "cluster.local:53 in-addr.arpa:53 {{\n  bind {DNS_IP}\n  errors\n  {cache}\n  ready 127.0.0.1:8181\n  \
+            "cluster.local:53 in-addr.arpa:53 ip6.arpa:53 {{\n  bind {dns}\n  errors\n  {cache}\n  ready 127.0.0.1:8181\n  \
              hosts {}/hosts {{\n    reload 1s\n    ttl 5\n    fallthrough\n  }}\n  \
-             kubernetes cluster.local in-addr.arpa {{\n    kubeconfig {} test\n    pods insecure\n    ttl {ttl}\n  }}\n}}\n\
-             .:53 {{\n  bind {DNS_IP}\n  template ANY ANY . {{\n    rcode NXDOMAIN\n  }}\n}}\n",
+             kubernetes cluster.local in-addr.arpa ip6.arpa {{\n    kubeconfig {} test\n    pods insecure\n    ttl {ttl}\n  }}\n}}\n\
+             .:53 {{\n  bind {dns}\n  template ANY ANY . {{\n    rcode NXDOMAIN\n  }}\n}}\n",
             self.folder.display(),
             self.kubeconfig("coredns").display()
         );

@@ -20,6 +20,7 @@ pub const OPENSSL: SystemProgram = program(&["openssl"], &["openssl"]);
 pub const GIT: SystemProgram = program(&["git"], &["git"]);
 pub const STRACE: SystemProgram = program(&["strace"], &["strace"]);
 pub const SHELLCHECK: SystemProgram = program(&["shellcheck"], &["shellcheck"]);
+pub const CURL: SystemProgram = program(&["curl"], &["curl"]);
 pub const JQ: SystemProgram = program(&["jq"], &["jq"]);
 pub const KCAT: SystemProgram = program(&["kcat"], &["kcat"]);
 pub const TINYPROXY: SystemProgram = program(&["tinyproxy"], &["tinyproxy-bin"]);
@@ -59,7 +60,7 @@ pub const NODE_PROGRAMS: [SystemProgram; 11] = [
     IP,
     program(&["sysctl"], &["procps"]),
     program(&["/bin/busybox"], &["busybox-static"]),
-    program(&["curl"], &["curl"]),
+    CURL,
     program(&["strip"], &["binutils"]),
     PYTHON,
 ];

@@ -5,14 +5,19 @@ use kraftlet_e2e::harness::case::CaseContext;
 use kraftlet_e2e::kubernetes::chart::{ANONYMOUS_CLIENTS, SHORT_LEAVES};
 use kraftlet_e2e::kubernetes::kafka::KafkaPods;
 use kraftlet_e2e::kubernetes::machine::KubernetesDelays;
+use kraftlet_e2e::kubernetes::network::IPV4;
 use kraftlet_e2e::kubernetes::{KubernetesCluster, KubernetesSetup};
 use kraftlet_e2e::machine::kubernetes_programs::KubernetesRelease;
 use kraftlet_e2e::wait;
 
 use crate::events::print_event;
 
-pub(crate) const SETUP: KubernetesSetup =
-    KubernetesSetup { release: KubernetesRelease::V1_34, profile: None, delays: KubernetesDelays::Short };
+pub(crate) const SETUP: KubernetesSetup = KubernetesSetup {
+    release: KubernetesRelease::V1_34,
+    profile: None,
+    delays: KubernetesDelays::Short,
+    addresses: IPV4,
+};
 
 const PODS: [&str; 3] = ["events-0", "events-1", "events-2"];
 

@@ -210,7 +210,7 @@ impl<'a> PasswordClients<'a> {
         reader.follow("certificates.md#The truststore for clients")?;
         fs::write(reader.folder.join("password.properties"), JAVA_PROPERTIES)?;
         fs::write(reader.folder.join("produce.py"), PYTHON_PRODUCER)?;
-        symlink(python_client(kafka)?, reader.folder.join("python"))?;
+        symlink(python_client(kafka.context)?, reader.folder.join("python"))?;
 
         let clients = Self { kafka, reader, written_records: Cell::new(0) };
         clients.expect_served("with the first CA")?;

@@ -14,6 +14,11 @@ pub(super) const NAMESPACE: &str = "kafka";
 
 const BOOTSTRAP_HOST: &str = "events-bootstrap.kafka.svc.cluster.local";
 
+const SHOP: &str = "manifests/examples/application/shop.yaml";
+
+/// A script of sed.
+const NEVER_PULL: &str = r"s/^\( *\)image: .*/&\n\1imagePullPolicy: Never/";
+
 type GuideSteps = fn(&KafkaPods<'_>, &PageReader<'_>) -> Result<()>;
 
 /// Starts the cluster of the page, and takes `steps` with it.
@@ -30,7 +35,8 @@ pub(super) fn start_tutorial<'a>(kafka: &'a KafkaPods<'a>) -> Result<PageReader<
 
     let installation = read_page("getting-started.md#2. Start Kafka")?;
     reader.follow_text(&installation.replace("helm install", "helm install --set image.pullPolicy=Never"))?;
-    reader.follow("getting-started.md#3. Connect an application")?;
+    let application = read_page("getting-started.md#3. Connect an application")?;
+    reader.follow_text(&application.replace(SHOP, &format!("<(sed '{NEVER_PULL}' {SHOP})")))?;
     reader.follow("getting-started.md#5. Continue with the guides")?;
     Ok(reader)
 }

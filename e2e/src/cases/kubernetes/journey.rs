@@ -130,7 +130,7 @@ fn renew_all(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     kafka.context.verify("the renewal has restarted nothing", containers(kafka)? == before)
 }
 
-fn rotate_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+pub(super) fn rotate_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let published = || kafka.field("configmap", "kraftlet-trust", r"{.data.events\.crt}");
     let old_ca = published()?;
     let before = containers(kafka)?;

@@ -24,6 +24,7 @@ mod getting_started;
 mod guides;
 mod host_ip;
 mod incident;
+mod ipv6;
 mod silence;
 pub(super) mod journey;
 mod kafka_upgrade;
@@ -55,12 +56,15 @@ mod undo;
 mod upgrade;
 mod vault;
 
+pub(super) use guides::clients::python_client;
+
 use anyhow::Result;
 
 use crate::cases::kubernetes::from_git::{HELM_4, REDIS};
 use crate::harness::case::{CARGO, CaseTag, TestCase, WHOLE_MACHINE};
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::machine::KubernetesDelays;
+use crate::kubernetes::network::{IPV4, IPV6};
 use crate::kubernetes::stand_ins::BITNAMI_PODS;
 use crate::kubernetes::{KubernetesSetup, MemoryUse};
 use crate::machine::kubernetes_programs::KubernetesRelease;
@@ -72,9 +76,14 @@ const WEIGHT: u32 = 7;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
-const USUAL: KubernetesSetup =
-    KubernetesSetup { release: KubernetesRelease::V1_34, profile: None, delays: KubernetesDelays::Short };
+const USUAL: KubernetesSetup = KubernetesSetup {
+    release: KubernetesRelease::V1_34,
+    profile: None,
+    delays: KubernetesDelays::Short,
+    addresses: IPV4,
+};
 const REAL_DELAYS: KubernetesSetup = KubernetesSetup { delays: KubernetesDelays::Default, ..USUAL };
+const ONLY_IPV6: KubernetesSetup = KubernetesSetup { addresses: IPV6, ..USUAL };
 const OLDEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_30, ..USUAL };
 const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1_37, ..USUAL };
 
@@ -103,6 +112,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "chart", &[], chart::run).needs([GO]),
         before_installation(USUAL, "default-guards", &[], default_guards::run),
         case(USUAL, "production", production::PODS, production::run),
+        before_installation(ONLY_IPV6, "ipv6", COMBINED_PODS, ipv6::run),
         case(USUAL, "mounts", &[], mounts::run),
         case(USUAL, "access", COMBINED_PODS, access::run).needs_programs(&[apt::KCAT, apt::TINYPROXY]),
         case(USUAL, "life", COMBINED_PODS, life::run).needs_programs(&[apt::KCAT]),

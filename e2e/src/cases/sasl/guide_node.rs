@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::cases::sasl::issuer::TokenIssuer;
+use crate::cases::sasl::issuer::{TOKEN_PATH, TokenIssuer};
 use crate::cases::sasl::login::SaslConnection;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
@@ -23,6 +23,8 @@ pub(super) const POD: &str = "demo-0";
 pub(super) struct GuideNode {
     pub cluster: TestCluster,
     pub issuer: Arc<TokenIssuer>,
+    /// In place of the host in the guide. By default that of the stand-in.
+    pub provider_url: String,
     pub settings: Value,
     env: Value,
 }
@@ -39,7 +41,7 @@ impl GuideNode {
         merge(&mut settings, &read_yaml("manifests/kafka/values.yaml")?["settings"]);
 
         let issuer = TokenIssuer::start(&context.folder.join("issuer"))?;
-        Ok(Self { cluster, issuer, settings, env: json!([]) })
+        Ok(Self { cluster, provider_url: issuer.url.clone(), issuer, settings, env: json!([]) })
     }
 
     /// The first block with this language in a section of the guide.
@@ -49,7 +51,7 @@ impl GuideNode {
 
     pub(super) fn localized(&self, text: &str) -> String {
         let folder = format!("{}/", self.cluster.folder.display());
-        text.replace("/etc/", &folder).replace("https://login.example.com", &self.issuer.url)
+        text.replace("/etc/", &folder).replace("https://login.example.com", &self.provider_url)
     }
 
     pub(super) fn add_values(&mut self, values: &str) -> Result<()> {
@@ -95,8 +97,11 @@ impl GuideNode {
 
     /// A Java client that may fetch tokens from the issuer.
     pub(super) fn token_client(&self, program: &str) -> Command {
-        let mut java = self.cluster.release.program(program);
-        let option = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}/token", self.issuer.url);
+        self.with_token_url(self.cluster.release.program(program))
+    }
+
+    pub(super) fn with_token_url(&self, mut java: Command) -> Command {
+        let option = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}{TOKEN_PATH}", self.provider_url);
         java.env("JAVA_TOOL_OPTIONS", option);
         java
     }

@@ -18,6 +18,11 @@ use serde_json::{Value, json};
 
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 
+/// Paths in the guide.
+pub(super) const REALM_PATH: &str = "/realms/main";
+pub(super) const TOKEN_PATH: &str = "/realms/main/protocol/openid-connect/token";
+const KEYS_PATH: &str = "/realms/main/protocol/openid-connect/certs";
+
 pub(super) struct TokenIssuer {
     pub url: String,
     key: EcdsaKeyPair,
@@ -70,7 +75,8 @@ impl TokenIssuer {
 
     fn claims(&self) -> Value {
         let now = jiff::Timestamp::now().as_second();
-        json!({"iss": self.url, "aud": "kafka", "sub": "analytics", "iat": now - 7200, "exp": now + 3600})
+        let issuer = format!("{}{REALM_PATH}", self.url);
+        json!({"iss": issuer, "aud": "kafka", "sub": "1", "client_id": "analytics", "iat": now - 7200, "exp": now + 3600})
     }
 
     fn sign(&self, claims: &Value) -> Result<String> {
@@ -85,7 +91,7 @@ impl TokenIssuer {
         let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap_or("0");
         stream.read_exact(&mut vec![0; length.parse()?])?;
 
-        let body = if head.concat().starts_with("GET /keys ") {
+        let body = if head.concat().starts_with(&format!("GET {KEYS_PATH} ")) {
             let (x, y) = self.key.public_key().as_ref()[1..].split_at(32);
             json!({"keys": [{"kty": "EC", "crv": "P-256", "kid": "1", "x": encode(x), "y": encode(y)}]})
         } else {

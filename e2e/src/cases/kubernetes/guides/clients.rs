@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::cases::kubernetes::getting_started::continue_with;
 use crate::cases::kubernetes::page_reader::{PageReader, read_page, split_page};
+use crate::harness::case::CaseContext;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{append_to, output_of, retried};
 
@@ -76,12 +77,12 @@ fn use_load_balancers(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
         writeln!(append_to(&reader.folder.join("hosts"))?, "{ip} {pod}.kafka.example.com")?;
     }
     reader.follow_text(&check)?;
-    symlink(python_client(kafka)?, reader.folder.join("python"))?;
+    symlink(python_client(kafka.context)?, reader.folder.join("python"))?;
     reader.run(PRODUCE_WITH_PYTHON, "delivered")
 }
 
-pub(crate) fn python_client(kafka: &KafkaPods<'_>) -> Result<PathBuf> {
-    kafka.context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
+pub(crate) fn python_client(context: &CaseContext<'_>) -> Result<PathBuf> {
+    context.testbed.cache.entry(CONFLUENT_KAFKA, |folder| {
         let mut pip = Command::new("pip3");
         pip.args(["install", "--quiet", CONFLUENT_KAFKA, "--target"]).arg(folder);
         retried(|| output_of(&mut pip)).map(drop)
