@@ -16,8 +16,7 @@ use kraftlet::base::{HasReason, Reason};
 use kraftlet::cluster::ScaleDownPolicy;
 use kraftlet::health::{Snapshot, Watchdog};
 use kraftlet::quorum::{
-    ControllerStatus, LogRecovery, PeerShutdownPhase, ProgressResult, QuorumState, StartupProgress, StopBasis,
-    StopDecision, StopFinding,
+    ControllerStatus, LogRecovery, ProgressResult, QuorumState, StartupProgress, StopBasis, StopDecision, StopFinding,
 };
 use kraftlet::{agent_api, inject};
 

@@ -1,7 +1,6 @@
 //! Single steps of a recovery of three combined nodes, of which a person has named some with `--without`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
@@ -12,7 +11,6 @@ use kraftlet::operations::recovery::{
 };
 use kraftlet::state::RecoveryRecord;
 use serde_json::json;
-use tokio::time::Instant;
 
 /// Node 0 is the leader, and its broker is the only one that runs.
 struct Electing {
