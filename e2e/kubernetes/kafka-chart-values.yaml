@@ -333,6 +333,9 @@
   want:
     Service/events-0-external/spec/externalTrafficPolicy: Local
     Service/events-bootstrap-external/spec/externalTrafficPolicy: null
+- values:
+    external: {listener: OUT, bootstrap: {host: kafka.example.com}}
+    extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
   note: '["kafka.example.com"]'
 - values:
     external: {listener: OUT}
