@@ -241,7 +241,7 @@ fn idle_cpu_percent(cluster: &TestCluster, time: Duration) -> Result<f64> {
 }
 
 /// The CPU time of all threads of a process, also of those that have ended.
-fn cpu_ns(pid: u32) -> Result<f64> {
+pub(super) fn cpu_ns(pid: u32) -> Result<f64> {
     let time = clock_getcpuclockid(Pid::from_raw(pid.cast_signed()))?.now()?;
     Ok(Duration::from(time).as_nanos() as f64)
 }

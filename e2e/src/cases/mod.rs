@@ -71,6 +71,7 @@ pub(crate) mod benchmarks;
 pub(crate) mod size_benchmark;
 pub(crate) mod verdict_benchmark;
 pub(crate) mod engine_benchmark;
+pub(crate) mod fetcher_benchmark;
 pub(crate) mod drain_benchmark;
 pub(crate) mod interruption;
 pub(crate) mod suites;
@@ -156,6 +157,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         size_benchmark::cases(),
         verdict_benchmark::cases(),
         engine_benchmark::cases(),
+        fetcher_benchmark::cases(),
         drain_benchmark::cases(),
     ];
     let mut cases: Vec<TestCase> = groups.into_iter().flatten().collect();
