@@ -474,10 +474,74 @@ fn variable_that_a_loop_may_turn_into_a_retention_is_refused() {
         for script in ["env | to-properties > f", "for name in ${!NODE_@}; do add $name; done"] {
             let former = with_variable(&with_files(script, &[]), name, "-1");
             assert_refused(&former, &["log.retention.hours is set in a way", "KAFKA_LOG_RETENTION_HOURS"]);
-            convert(&with_variable(&former, "KAFKA_LOG_RETENTION_HOURS", "-1"), &[]);
+            // Apache's image ignores Bitnami's name, so a new cluster refuses it.
+            let others = if name.contains("CFG") { with_files(script, &[]) } else { former };
+            convert(&with_variable(&others, "KAFKA_LOG_RETENTION_HOURS", "-1"), &[]);
         }
-        convert(&with_variable(&with_files("/etc/kafka/docker/run", &[]), name, "-1"), &[]);
     }
+
+    let without_loop = |name| with_variable(&with_files("/etc/kafka/docker/run", &[]), name, "-1");
+    convert(&without_loop("NODE_LOG_RETENTION_HOURS"), &[]);
+    convert(&without_loop("RETENTION_HOURS"), &[]);
+    assert_refused(&without_loop("KAFKA_CFG_LOG_RETENTION_HOURS"), &["ignores this key"]);
+}
+
+#[test]
+fn retention_that_kafka_has_not_read_is_refused() {
+    let check = |script: &str, files: &[(&str, &str)]| {
+        let former = with_files(script, files);
+        assert_refused(&former, &["log.retention.hours is set in a way"]);
+        let stated = convert(&with_variable(&former, "KAFKA_LOG_RETENTION_HOURS", "720"), &[]);
+        assert!(!stated.settings().to_string().contains("retention"), "{}", stated.text);
+    };
+    let (append, start) =
+        ("echo log.retention.hours=1 >> /opt/kafka/config/server.properties", "kafka-server-start.sh");
+    check(&format!("{append}; {start} /opt/kafka/config/kraft/server.properties"), &[]);
+    check(&format!("{append}; cp /a /opt/kafka/config/server.properties; {start} config/server.properties"), &[]);
+    check(&format!("sed -i 's/^log.retention.hours=.*/log.retention.hours=1/' f; {start} g"), &[]);
+    check("echo log.retention.hours=1 >> /etc/kafka/server.properties; /etc/confluent/docker/run", &[]);
+    let file = [("server.properties", "log.retention.hours=1\n")];
+    check("/etc/kafka/docker/run", &file);
+    check(&format!("{start} /opt/kafka/config/server.properties"), &file);
+
+    for rest in
+        ["kafka-server-start.sh ./config/server.properties", "cp config/server.properties f; kafka-server-start.sh f"]
+    {
+        let converted = convert(&with_files(&format!("{append}; {rest}"), &[]), &[]);
+        assert!(converted.settings().to_string().contains("log.retention.hours"), "{rest}");
+    }
+}
+
+#[test]
+fn variable_that_had_no_effect_does_not_shorten_the_retention() {
+    let of_file = with_files(
+        "kafka-server-start.sh /in/server.properties",
+        &[("server.properties", "log.retention.hours=720\n")],
+    );
+    assert_refused(&with_variable(&of_file, "KAFKA_LOG_RETENTION_MS", "1000"), &["would hide log.retention.hours"]);
+
+    let bitnami = with_files("/opt/bitnami/scripts/kafka/run.sh", &[]).replace(IMAGE, "bitnami/kafka:3.9.0");
+    assert_refused(
+        &with_variable(&bitnami, "KAFKA_LOG_RETENTION_MS", "1000"),
+        &["rename it to KAFKA_CFG_LOG_RETENTION_MS"],
+    );
+    for name in ["KAFKA_CFG_LOG_RETENTION_MS", "KAFKA_LOG_RETENTION_HOURS"] {
+        convert(&with_variable(&bitnami, name, "1000"), &[]);
+    }
+}
+
+#[test]
+fn properties_on_a_disk_are_refused() {
+    let former = with_files("kafka-server-start.sh /in/server.properties", &[("server.properties", "")]);
+    convert(&former, &[]);
+    assert_refused(&replaced(&former, "configMap: {name: in", "hostPath: {path: /in"), &["are on a disk"]);
+}
+
+#[test]
+fn domain_in_a_variable_of_a_script_is_carried_over() {
+    let former =
+        with_files("SUFFIX=orders.$NS.svc.corp.example; export KAFKA_ADVERTISED_LISTENERS=A://$POD.$SUFFIX:9092", &[]);
+    assert_eq!(convert(&former.replace(".svc.cluster.local", ""), &[]).settings()["clusterDomain"], "corp.example");
 }
 
 #[test]
@@ -492,7 +556,7 @@ fn value_that_kafka_may_never_have_had_is_named() {
     check(&exported("/etc/kafka/docker/run"), "log.retention.hours apply, but", false);
 
     let file = [("server.properties", "log.retention.hours=1\n")];
-    check(&with_files("/etc/kafka/docker/run", &file), "/in/server.properties apply, but", true);
+    check(&with_files("cp /in/* /tmp; /etc/kafka/docker/run", &file), "/in/server.properties apply, but", true);
     check(&with_files("kafka-server-start.sh /in/server.properties", &file), "/in/server.properties apply", false);
 
     let hidden = changed(&[("mountPath: /var/lib/kafka/data", "mountPath: /var/lib/kafka")]);
@@ -624,6 +688,10 @@ fn policy_is_added_only_for_ports_that_would_be_closed() {
     let former_port = json!({"podSelector": pods, "ingress": [{"from": shop, "ports": [{"port": "outside"}]}]});
     let want = json!([webhook, {"from": nodes, "ports": node_ports}, {"from": shop, "ports": [{"port": 9092}]}]);
     assert_eq!(added(former_port).unwrap()["ingress"], want);
+
+    let among_nodes = json!({"from": nodes, "ports": [{"port": 9092}]});
+    let beside = json!({"podSelector": pods, "ingress": [among_nodes, {"from": shop, "ports": [{"port": "outside"}]}]});
+    assert_eq!(added(beside).unwrap()["ingress"], want);
 
     let egress = json!([{"to": system, "ports": [{"port": 9643}]}, {"to": nodes, "ports": node_ports}]);
     let want = json!({"podSelector": pods, "policyTypes": ["Egress"], "egress": egress});

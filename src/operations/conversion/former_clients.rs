@@ -48,13 +48,17 @@ fn containers<'v>(pod: &'v Value, field: &str) -> impl Iterator<Item = (usize, &
     list(pod.get("spec"), field).iter().enumerate()
 }
 
-/// Whether the container, its variables or its files have an address with one of the ports, or an option for one.
+/// Whether the container, its variables or its files have one of the ports, alone or in an address, or an option for one.
 fn connects(objects: &FileObjects<'_>, pod: &Value, container: &Value, ports: &[u16]) -> bool {
     let command = list(Some(container), "command").iter().chain(list(Some(container), "args")).map(Value::to_string);
     let variables = objects.variables(container).into_values().flat_map(|one| [Some(one.name), one.value]).flatten();
     let files = objects.mounted_files(pod, container).into_iter().map(|file| file.text);
     command.chain(variables).chain(files).any(|text| {
-        let mut numbers = text.split(':').skip(1).filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
+        let mut numbers = text
+            .split(':')
+            .skip(1)
+            .filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next())
+            .chain([text.as_str()]);
         let lower = text.to_lowercase();
         numbers.any(|number| number.parse().is_ok_and(|port| ports.contains(&port)))
             || CLIENT_OPTIONS.iter().any(|option| lower.contains(option))

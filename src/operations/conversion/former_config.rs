@@ -1,7 +1,7 @@
 //! All that a pod states about the properties of its Kafka: in mounted files, in variables, and in scripts.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -10,8 +10,8 @@ use crate::kafka;
 use crate::kubernetes::{list, text};
 use crate::operations::conversion::file_objects::{FileObjects, MountedFile, NamedValue};
 use crate::operations::conversion::scripts::{ContainerScripts, FileUse, is_literal};
-use crate::operations::conversion::statements;
 use crate::operations::conversion::statements::{PropertyStatement, StatementSource};
+use crate::operations::conversion::{file_flow, statements};
 
 pub(super) struct FormerConfig {
     /// The scripts of Kafka's container.
@@ -46,6 +46,19 @@ const CRITICAL_PARTS: [&str; 11] = [
     "allow.everyone",
 ];
 
+/// The critical keys that Bitnami's image also reads without `CFG_` (libkafka.sh, kafka_create_alias_environment_variables).
+const BITNAMI_ALIASES: [&str; 9] = [
+    "default.replication.factor",
+    "log.dirs",
+    "log.flush.interval.messages",
+    "log.flush.interval.ms",
+    "log.retention.bytes",
+    "log.retention.hours",
+    "offsets.topic.replication.factor",
+    "transaction.state.log.min.isr",
+    "transaction.state.log.replication.factor",
+];
+
 impl FormerConfig {
     pub(super) fn read(objects: &FileObjects<'_>, pod: &Value, container: &Value) -> Self {
         let init_containers = list(pod.get("spec"), "initContainers").iter();
@@ -53,7 +66,15 @@ impl FormerConfig {
         let scripts = ContainerScripts::read(objects, pod, container, true);
         let all = Vec::from_iter(init_scripts.iter().chain([&scripts]));
 
-        let FileStatements { mut statements, files, guessed_files, malformed: mut unreadable } = read_files(&all);
+        let image = text(container, "image").and_then(ImageProfile::of_image);
+        let may_be_read = |file: &MountedFile, of_container: &ContainerScripts| {
+            !std::ptr::eq(of_container, &raw const scripts) || file_flow::may_be_read(file, &scripts, image)
+        };
+        let FileStatements { mut statements, files, guessed_files, malformed: mut unreadable } =
+            read_files(&all, may_be_read);
+        if image == Some(ImageProfile::Bitnami) {
+            unreadable.extend(ignored_by_bitnami(&scripts));
+        }
         for one in &all {
             let absent = statements::inputs_of_kafka(one).into_iter().filter_map(|text| one.absent_variable(text));
             unreadable.extend(absent.map(|name| {
@@ -67,6 +88,15 @@ impl FormerConfig {
         }
         statements.extend(statements::of_scripts(&scripts, &file_keys, true));
 
+        if statements.iter().all(|one| one.source > StatementSource::Edit) {
+            let unseen = file_flow::started_files(&scripts).filter(|file| is_on_disk(pod, container, file));
+            unreadable.extend(unseen.map(|file| {
+                format!(
+                    "Kafka's properties {file} are on a disk; mount a ConfigMap with them there, and add it to the file"
+                )
+            }));
+        }
+
         let placeholders = Vec::from_iter(all.iter().flat_map(|one| statements::placeholders(one)));
         for line in statements.iter_mut().filter(|one| one.source == StatementSource::Line) {
             let text = format!("{}={}", line.property.name, line.property.value.as_deref().unwrap_or_default());
@@ -74,7 +104,7 @@ impl FormerConfig {
         }
 
         statements.extend(scripts.variables.values().filter_map(|variable| of_variable(variable, &scripts)));
-        if text(container, "image").and_then(ImageProfile::of_image).is_none() || scripts.lists_variables() {
+        if image.is_none() || scripts.lists_variables() {
             let is_known =
                 |one: &NamedValue| statements::key_of_variable(&one.name).is_some_and(|key| is_critical(&key));
             statements.extend(possible_variables(&scripts, is_known));
@@ -146,7 +176,10 @@ struct FileStatements {
 }
 
 /// If only one file has the keys of a node, Kafka reads it. A script may choose among several, or append another one.
-fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
+fn read_files(
+    containers: &[&ContainerScripts],
+    may_be_read: impl Fn(&MountedFile, &ContainerScripts) -> bool,
+) -> FileStatements {
     let mut found = FileStatements::default();
     let mut parsed = Vec::new();
     for scripts in containers {
@@ -172,7 +205,7 @@ fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
     let is_single = node_uses.iter().filter(|usage| Some(**usage) == likeliest).count() == 1;
     for (file, usage, is_node, pairs, scripts) in parsed {
         let is_candidate = is_node && Some(usage) == likeliest;
-        let is_used = usage == FileUse::Certain || (is_candidate && is_single);
+        let is_used = (usage == FileUse::Certain || (is_candidate && is_single)) && may_be_read(file, scripts);
         let may_be_read_in_image = !is_node && !scripts.starts_kafka();
         if is_candidate || usage > FileUse::Unnamed || may_be_read_in_image {
             found.statements.extend(statements::of_file(file, pairs, scripts, is_used));
@@ -181,6 +214,29 @@ fn read_files(containers: &[&ContainerScripts]) -> FileStatements {
         }
     }
     found
+}
+
+/// A message for each critical variable that had no effect, and that kraftlet would apply.
+fn ignored_by_bitnami(scripts: &ContainerScripts) -> impl Iterator<Item = String> {
+    let unused = scripts.variables.keys().filter(|name| !scripts.referenced.contains(*name));
+    unused.filter_map(|name| {
+        let rest = name.strip_prefix("KAFKA_").filter(|rest| !rest.starts_with("CFG_"))?;
+        statements::key_of_variable(name)
+            .filter(|key| is_critical(key) && !BITNAMI_ALIASES.contains(&key.as_str()))
+            .map(|_| {
+                format!("Bitnami's image ignores the variable {name}; remove it, or rename it to KAFKA_CFG_{rest}")
+            })
+    })
+}
+
+/// Whether the file is on a volume whose content is neither in the manifests nor from the pod's containers.
+fn is_on_disk(pod: &Value, container: &Value, file: &str) -> bool {
+    let has_file = |mount: &&Value| text(mount, "mountPath").is_some_and(|path| Path::new(file).starts_with(path));
+    let mounts = list(Some(container), "volumeMounts").iter().filter(has_file);
+    let Some(mount) = mounts.max_by_key(|mount| text(mount, "mountPath").map(str::len)) else { return false };
+    let volume = list(pod.get("spec"), "volumes").iter().find(|volume| volume.get("name") == mount.get("name"));
+    volume
+        .is_some_and(|volume| ["hostPath", "nfs", "persistentVolumeClaim"].iter().any(|key| volume.get(key).is_some()))
 }
 
 fn is_node_file<'k>(file: &MountedFile, mut keys: impl Iterator<Item = &'k str>) -> bool {

@@ -7,6 +7,7 @@
 mod file_objects;
 mod shell;
 mod scripts;
+mod file_flow;
 mod statements;
 mod former_config;
 mod properties;

@@ -89,13 +89,16 @@ fn ports(pool: &FormerPool<'_>) -> Vec<u16> {
     of_roles.into_iter().flatten().chain([AGENT_PORT]).collect()
 }
 
-/// If no rule has a new port for clients, it is opened to the peers that could reach a former listener.
+/// Opens the new ports for clients to the peers that could reach a former listener.
 fn client_rules(rules: &[&Value], pool: &FormerPool<'_>, client_ports: &[u16]) -> Vec<Value> {
-    let mut closed = client_ports.to_vec();
-    closed.retain(|port| !rules.iter().any(|rule| has_port(rule, *port, pool)));
     let former_ports = pool.config.broker_ports();
     let mut added = Vec::new();
     for &rule in rules.iter().filter(|rule| former_ports.iter().any(|port| has_port(rule, *port, pool))) {
+        let has_same_peers =
+            |other: &&&Value| list(Some(other), "from").is_empty() || other.get("from") == rule.get("from");
+        let mut closed = client_ports.to_vec();
+        closed.retain(|port| !rules.iter().filter(has_same_peers).any(|other| has_port(other, *port, pool)));
+
         let mut rule = rule.clone();
         set_field(&mut rule, &["ports"], port_list(&closed));
         added.extend((!closed.is_empty()).then_some(rule));

@@ -63,10 +63,15 @@ impl FormerProperties {
         let mut properties = Self::default();
         let mut causes = Vec::new();
         for (key, statements) in by_key.iter().filter(|(key, _)| is_directory(key) || !is_replaced(key)) {
+            let prefix = if profile == ImageProfile::Bitnami { "KAFKA_CFG_" } else { "KAFKA_" };
+            let variable = format!("{prefix}{}", key.to_uppercase().replace('.', "_"));
             if let Err(problem) = properties.add(key, statements, may_ignore_variables) {
-                let prefix = if profile == ImageProfile::Bitnami { "KAFKA_CFG_" } else { "KAFKA_" };
-                let variable = format!("{prefix}{}", key.to_uppercase().replace('.', "_"));
                 causes.push(format!("{key} {problem} in the variable {variable} of Kafka's container"));
+            }
+            if let Some(hidden) = hidden_unit(key, &by_key).filter(|_| may_ignore_variables && is_critical(key)) {
+                causes.push(format!(
+                    "the variable {variable} may have had no effect, and would hide {hidden} of a script or file; remove one"
+                ));
             }
         }
         // Only an entry point makes a property of an exported variable.
@@ -138,6 +143,14 @@ impl FormerProperties {
 
 pub(super) fn is_replaced(key: &str) -> bool {
     cluster::key_rejection(key).is_some() || OBSOLETE_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// A key of a script or file that `key` overrides as a smaller unit, although only variables set it.
+fn hidden_unit(key: &str, by_key: &BTreeMap<&str, Vec<PropertyStatement>>) -> Option<String> {
+    let is_in_file =
+        |key: &str| by_key.get(key).into_iter().flatten().any(|one| one.source != StatementSource::Variable);
+    let units = cluster::keys_in_all_units(cluster::smallest_unit_key(key));
+    units.into_iter().skip_while(|unit| unit != key).find(|unit| is_in_file(unit)).filter(|unit| unit != key)
 }
 
 /// A literal line in several branches of a script, or in the file of each pod, applies in any case.

@@ -211,7 +211,7 @@ fn use_of(file: &MountedFile, words: &[String], is_conditional: bool) -> FileUse
     if words.iter().any(may_match) { FileUse::Possible } else { FileUse::Unnamed }
 }
 
-fn names(word: &str, file: &MountedFile) -> bool {
+pub(super) fn names(word: &str, file: &MountedFile) -> bool {
     let name = file.name();
     word.split(|char| !is_in_key(char)).any(|part| part == name)
 }

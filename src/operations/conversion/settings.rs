@@ -61,9 +61,8 @@ pub(super) fn render(
 
 /// What follows `.svc.` in the nodes' former addresses, unless that is the default.
 fn cluster_domain<'p>(pools: &'p [FormerPool<'_>]) -> Result<Option<&'p str>, InjectionRefusal> {
-    let domains_in = |key: &'static str| {
-        let lists = pools.iter().flat_map(|pool| pool.config.values(key)).filter_map(NamedValue::public_value);
-        let domains = lists.flat_map(|list| list.split(',')).filter_map(|address| {
+    let domains_in = |lists: Vec<&'p str>| {
+        let domains = lists.into_iter().flat_map(|list| list.split(',')).filter_map(|address| {
             let (host, rest) = address.split_once(".svc.")?;
             Some(rest.split(':').next()?.trim_end_matches('.'))
                 .filter(|domain| host.contains('.') && is_dns_name(domain))
@@ -71,7 +70,15 @@ fn cluster_domain<'p>(pools: &'p [FormerPool<'_>]) -> Result<Option<&'p str>, In
         BTreeSet::from_iter(domains)
     };
     let keys = ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "advertised.listeners"];
-    let domains = keys.into_iter().map(domains_in).find(|domains| !domains.is_empty()).unwrap_or_default();
+    let of_keys = keys.map(|key| {
+        Vec::from_iter(pools.iter().flat_map(|pool| pool.config.values(key)).filter_map(NamedValue::public_value))
+    });
+    // A script may compose the addresses from its own variables.
+    let scripts = pools.iter().flat_map(|pool| pool.config.init_scripts.iter().chain([&pool.config.scripts]));
+    let commands = scripts.flat_map(|scripts| &scripts.commands).filter(|command| !command.is_secret);
+    let words = Vec::from_iter(commands.flat_map(|command| &command.words).map(String::as_str));
+    let domains =
+        of_keys.into_iter().chain([words]).map(domains_in).find(|domains| !domains.is_empty()).unwrap_or_default();
     if domains.len() > 1 {
         let domains = Vec::from_iter(domains).join(" and ");
         let message =

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::ImageProfile;
+use crate::operations::conversion::file_flow::is_written_in_vain;
 use crate::operations::conversion::file_objects::{MountedFile, NamedValue};
 use crate::operations::conversion::scripts::{
     ContainerScripts, assignments, is_in_key, is_key, is_literal, is_start_of_kafka,
@@ -88,7 +89,8 @@ pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_ka
     let edit = if appends_file { StatementSource::Line } else { StatementSource::Edit };
 
     let mut statements = Vec::new();
-    for command in &scripts.commands {
+    for (index, command) in scripts.commands.iter().enumerate() {
+        let earlier = statements.len();
         let mut found = CommandStatements { command, statements: &mut statements };
         let line = if command.appends { edit } else { StatementSource::Line };
         let arguments = command.words.get(1..).unwrap_or_default();
@@ -110,6 +112,12 @@ pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_ka
                 keys.for_each(|key| found.add(&key, None, StatementSource::Mention, false));
             }
             _ => found.add_words(scripts, is_kafka),
+        }
+
+        // An init container may have the same volume at another path.
+        if is_kafka && statements.len() > earlier && is_written_in_vain(scripts, index) {
+            let lines = statements.iter_mut().skip(earlier).filter(|one| one.source <= StatementSource::Edit);
+            lines.for_each(|line| line.is_certain = false);
         }
     }
 
