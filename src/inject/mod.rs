@@ -8,6 +8,7 @@
 mod volume_lists;
 mod mesh;
 mod pod_user;
+mod token_keys;
 mod server_options;
 mod kafka_output;
 mod injection_request;

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster;
+use crate::inject::token_keys::{ALLOWED_URLS_OPTION, allowing_option};
 use crate::kubernetes::{has_named, position_of_named, text};
 use crate::manifest::{KafkaContainer, PatchOperation};
 
@@ -36,15 +37,29 @@ pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=3";
 /// Where users put system properties.
 const OPTION_VARIABLES: [&str; 4] = [KAFKA_OPTS, "KAFKA_JVM_PERFORMANCE_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
 
-/// Returns whether Kafka then has a configuration of log4j that `init` writes.
-pub(crate) fn add(kafka: &mut KafkaContainer<'_>, run_folder: &str, logs_to_console: bool) -> bool {
+/// `key_urls` are the addresses of keys for OAuth that the JVM must allow. Returns whether Kafka then has a configuration
+/// of log4j that `init` writes.
+pub(crate) fn add(
+    kafka: &mut KafkaContainer<'_>,
+    run_folder: &str,
+    logs_to_console: bool,
+    key_urls: &[String],
+) -> bool {
     let was_selected = has_option(kafka, &format!("{run_folder}/log4j"));
     // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
-    if has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty() {
+    let may_have_own = has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty();
+    let for_keys = allowing_option(kafka, key_urls).filter(|_| !may_have_own);
+    if for_keys.is_none() && !key_urls.is_empty() {
+        kafka.patch.warnings.push(format!(
+            "Kafka will not start with {}; want {ALLOWED_URLS_OPTION}<that address> in the variable KAFKA_OPTS",
+            cluster::JWKS_KEY
+        ));
+    }
+    if may_have_own {
         return was_selected;
     }
 
-    let mut options = Vec::new();
+    let mut options = Vec::from_iter(for_keys.as_deref());
     if !may_set_dns_cache(kafka) {
         options.push(DNS_CACHE_OPTION);
     }
@@ -138,9 +153,11 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
 
     let options = Vec::from_iter(rest.split_whitespace());
     let may_be_moved = find_variable(kafka, KAFKA_OPTS).is_some();
-    let is_injected = options
-        .iter()
-        .all(|option| [DNS_CACHE_OPTION, MEMORY_OPTION].contains(option) || (may_be_moved && is_exporter(option)));
+    let is_injected = options.iter().all(|option| {
+        [DNS_CACHE_OPTION, MEMORY_OPTION].contains(option)
+            || option.starts_with(ALLOWED_URLS_OPTION)
+            || (may_be_moved && is_exporter(option))
+    });
     is_injected.then_some(options)
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{Cluster, JWKS_KEY, Pool, UnseenInputs};
+use crate::cluster::{Cluster, Pool, UnseenInputs};
 use crate::inject::checks::variables::variable_lines;
 use crate::kubernetes::text;
 use crate::manifest::KafkaContainer;
@@ -22,8 +22,6 @@ const MAX_WARNINGS: usize = 16;
 
 /// The `namespaceSelector` of the webhook for pods excludes these (manifests/chart/templates/mutating-webhooks.yaml).
 const NAMESPACES_WITHOUT_WEBHOOK: [&str; 3] = ["kube-system", "kube-node-lease", "kraftlet-system"];
-
-const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// For the settings alone. Pools with the same roles have the same properties.
 pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
@@ -78,7 +76,6 @@ pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, name
         UnseenInputs::beside(&environment)
     };
     let mut warnings = cluster::pool_warnings(cluster, pool, namespace.unwrap_or("default"), lines, unseen);
-    warnings.extend(oauth_url_warning(template, &kafka, cluster, pool));
     warnings.extend(client_namespace_warning(cluster));
     warnings.truncate(MAX_WARNINGS);
     warnings
@@ -91,34 +88,4 @@ fn client_namespace_warning(cluster: &Cluster) -> Option<String> {
         "clients.allow has the namespace {skipped}, where the webhook adds no sidecar; want the application in another \
          namespace, or its manifest from kraftlet inject --signer-ca"
     ))
-}
-
-/// Kafka 4 reads keys only from addresses that a system property of the JVM lists, and otherwise does not start.
-fn oauth_url_warning(template: &Value, kafka: &KafkaContainer<'_>, cluster: &Cluster, pool: &Pool) -> Option<String> {
-    let has_unseen_variable = kafka
-        .list("env")
-        .iter()
-        .any(|one| one.get("valueFrom").is_some() && text(one, "name").is_some_and(|name| name.contains("_OPT")));
-    let sees_options = !has_unseen_variable && kafka.list("envFrom").is_empty();
-    if !cluster.kafka_version.is_at_least(4, 0) || !pool.roles.is_broker() || !sees_options {
-        return None;
-    }
-
-    let container = kafka.container.to_string();
-    let after_option = container.rsplit_once(&format!("{ALLOWED_URLS}=")).map_or("", |(_, after)| after);
-    let allowed =
-        after_option.trim_start_matches(['\\', '"', '\'']).split([' ', '\\', '"', '\'']).next().unwrap_or_default();
-
-    let properties = cluster::pool_properties(cluster, pool, &variable_lines(template, cluster));
-    let line =
-        properties.lines.iter().find(|line| line.key.ends_with(JWKS_KEY) && !may_list(allowed, line.value.trim()))?;
-    Some(format!(
-        "Kafka will not start with {}; want -D{ALLOWED_URLS}=<that address> in the variable KAFKA_OPTS",
-        line.key
-    ))
-}
-
-/// Either text may have variables, which only the pod resolves.
-fn may_list(list: &str, url: &str) -> bool {
-    !list.is_empty() && (list.contains('$') || url.contains('$') || list.split(',').any(|item| item == url))
 }
