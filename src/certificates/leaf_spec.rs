@@ -156,11 +156,12 @@ impl LeafSpec {
         (!self.uses_truststore).then(|| vec![issuer.clone()])
     }
 
-    /// If `trust` has a CA with the name of the nodes' issuer, that issuer takes the place of the source's CAs above it.
+    /// If `trust` has the nodes' issuer or a former one below the same root, their issuer takes the place of the source's
+    /// CAs above it.
     /// Some issuers of cert-manager always name their root, below which other CAs could issue a node.
     pub(crate) fn without_roots(&self, chain: &[Certificate], mut of_source: Vec<Certificate>) -> Vec<Certificate> {
         let Some(leaf) = chain.iter().find(|certificate| !certificate.is_ca()) else { return of_source };
-        if !self.is_between_nodes || !self.further_anchors.iter().any(|ca| leaf.names_as_issuer(ca)) {
+        if !self.is_between_nodes {
             return of_source;
         }
 
@@ -172,8 +173,12 @@ impl LeafSpec {
         };
 
         let issuer_and_roots = pki::with_roots(slice::from_ref(issuer), &known);
-        of_source.retain(|anchor| !issuer_and_roots.contains(anchor));
-        of_source.push(issuer.clone());
+        let is_below =
+            |ca: &Certificate| issuer_and_roots.iter().any(|root| root != issuer && ca.names_as_issuer(root));
+        if self.further_anchors.iter().any(|ca| leaf.names_as_issuer(ca) || (!ca.is_self_issued() && is_below(ca))) {
+            of_source.retain(|anchor| !issuer_and_roots.contains(anchor));
+            of_source.push(issuer.clone());
+        }
         of_source
     }
 

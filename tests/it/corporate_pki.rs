@@ -122,6 +122,22 @@ fn new_cluster_trusts_a_root_only_if_trust_names_it() {
 }
 
 #[test]
+fn next_issuer_does_not_bring_the_root_back() {
+    let [root, first, next] = ["root", "first", "next"].map(|name| TestCa::root(name, |_| {}));
+    let issuers = [&first, &next].map(|ca| root.sign(&ca.params, &ca.key));
+    let node = MountedNode::new();
+    let file = node.0.path("trust.pem");
+    fs::write(&file, &issuers[0]).unwrap();
+    node.0.edit("    source:", &format!("    trust: [{}]\n    source:", file.display()));
+
+    for (ca, issuer) in [first, next].iter().zip(&issuers) {
+        node.mount_leaf(ca, issuer, |_| {});
+        assert_exit(&node.init_trusting(&root.pem), 0, &[]);
+        assert!(node.trusts(issuer) && node.trusts(&issuers[0]) && !node.trusts(&root.pem));
+    }
+}
+
+#[test]
 fn node_that_has_run_keeps_its_root() {
     let [root, issuing] = ["root", "issuing"].map(|name| TestCa::root(name, |_| {}));
     let issuer = root.sign(&issuing.params, &issuing.key);
