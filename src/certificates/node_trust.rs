@@ -10,7 +10,7 @@ use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::truststore_check::subject_or_fingerprint;
 use crate::cluster::{
     Authorizer, CertificateConfig, ClientAuth, Cluster, ConfiguredSource, Listener, PropertyLine, SecurityProtocol,
-    demoted_principals,
+    demoted_principals, has_own_builder,
 };
 use crate::pki::Certificate;
 
@@ -33,8 +33,9 @@ pub fn node_trust_warnings(
         let has_trust_of_nodes = of_nodes.iter().any(|of_node| {
             of_node.source == certificate.source && of_node.trust_anchor_files == certificate.trust_anchor_files
         });
-        let has_super_users =
-            !cluster.super_users.is_empty() || demoted_principals(cluster, listener, lines).is_empty();
+        let has_super_users = !cluster.super_users.is_empty()
+            || has_own_builder(lines, listener)
+            || demoted_principals(cluster, listener, lines).is_empty();
         let warning = if has_trust_of_nodes {
             anchor_warning(certificate, bundle).or_else(|| added_anchor_warning(certificate, bundle))
         } else if cluster.authorizer == Authorizer::Standard && has_super_users {

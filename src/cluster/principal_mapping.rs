@@ -58,7 +58,7 @@ pub(super) fn mapping_lines(
 }
 
 /// The principals of the nodes, if the listener is for clients alone and may trust a further CA, which could issue them.
-/// Those that `superUsers` names stay super users.
+/// Those that `superUsers` names stay super users. A principal builder of the user may apply the rules, or ignore them.
 pub fn demoted_principals(cluster: &Cluster, listener: &Listener, lines: &[PropertyLine]) -> Vec<String> {
     let Some(certificate) = cluster.certificate(listener) else { return Vec::new() };
     let between_nodes = cluster.listeners.iter().filter(|one| one.is_between_nodes());
@@ -73,8 +73,7 @@ pub fn demoted_principals(cluster: &Cluster, listener: &Listener, lines: &[Prope
         listener_value(lines, listener, LISTENER_KEY).is_some_and(|name| name.eq_ignore_ascii_case(&listener.name));
     let applies_rules = cluster.authorizer != Authorizer::None
         && listener.security_protocol == SecurityProtocol::Ssl
-        && listener.client_auth != ClientAuth::None
-        && !has_own_builder(lines, listener);
+        && listener.client_auth != ClientAuth::None;
     if listener.is_between_nodes() || is_for_storage || !may_trust_further_ca || !applies_rules {
         return Vec::new();
     }

@@ -138,7 +138,7 @@ fn further_ca_of_a_listener_cannot_issue_the_nodes_name() {
         (trusting, "clientAuth: none", "", ""),
         (trusting, "", "superUsers: ['User:CN=demo-node']", ""),
         (trusting, "", "authorizer: none", ""),
-        (trusting, "", "properties: {all: {principal.builder.class: a.B}}", ""),
+        (trusting, "", "properties: {all: {principal.builder.class: a.B}}", demoted),
         (trusting, "", "properties: {all: {remote.log.metadata.manager.listener.name: C}}", ""),
     ] {
         let cluster = with_settings(&format!(
