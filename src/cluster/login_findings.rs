@@ -13,7 +13,7 @@ pub const OPEN_LOGIN_REASONS: [Reason; 2] = [Reason::PasswordIsPlaceholder, Reas
 pub fn login_findings(release: Option<KafkaVersion>, properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
     let value = |key: &str| properties.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
     let mut findings = unverified_token_findings(release, value);
-    findings.extend(placeholder_findings(properties));
+    findings.extend(placeholder_findings(properties, false));
     findings.extend(password_reference_findings(properties.iter().map(|(key, value)| (*key, *value))));
     findings
 }

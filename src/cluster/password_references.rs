@@ -40,11 +40,11 @@ pub(super) fn password_reference_findings<'a>(properties: impl Iterator<Item = (
 }
 
 /// A warning for each user whose password is a placeholder.
-pub fn placeholder_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
+pub fn placeholder_findings(properties: &BTreeMap<&str, &str>, has_unseen_providers: bool) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, line) in properties {
         for password in referenced_passwords(key, line) {
-            if is_placeholder(password.text, |name| has_provider(properties, name)) {
+            if is_placeholder(password.text, |name| has_unseen_providers || has_provider(properties, name)) {
                 findings.push(placeholder_finding(key, password.user));
             }
         }
@@ -121,10 +121,17 @@ pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassw
     }
 
     let mut rest = line;
-    while let Some((before, after)) = rest.split_once('=') {
-        let before = before.trim_end();
-        let name = before.rsplit(char::is_whitespace).next().unwrap_or_default();
-        let start = line.len() - rest.len() + before.len() - name.len();
+    while let Some(found) = rest.find(['=', '"', '\'']) {
+        let (before, from_found) = rest.split_at(found);
+        let (name, start, after_name) = if from_found.starts_with('=') {
+            let name = before.trim_end().rsplit(char::is_whitespace).next().unwrap_or_default();
+            (name, line.len() - rest.len() + before.trim_end().len() - name.len(), from_found)
+        } else {
+            let (name, after_name) = split_value(from_found);
+            (name, line.len() - from_found.len(), after_name)
+        };
+        rest = after_name;
+        let Some(after) = rest.trim_start().strip_prefix('=') else { continue };
 
         let (value, following) = split_value(after.trim_start());
         rest = following;
@@ -186,6 +193,7 @@ mod tests {
 
     #[test]
     fn only_users_with_a_reference_are_found() {
+        check(r#""user_a b"="$(A)" 'user_CN=c'='$(B)'"#, &[r#""user_a b"="$(A)""#, "'user_CN=c'='$(B)'"]);
         check(r#"user_a="x" user_b="${dir:/a:b}""#, &[r#"user_b="${dir:/a:b}""#]);
         check("password=${f:/a:p}\n\t'user_ü@b' = 'x${env:B}'", &["'user_ü@b' = 'x${env:B}'"]);
         check(r#"user_${env:U}="${env:P}"user_b=${env:B}"#, &[r#"user_${env:U}="${env:P}""#, "user_b=${env:B}"]);

@@ -242,8 +242,8 @@ pub fn server_properties(
 
     let mut checked = cluster::node_properties(cluster, &context, lines, unseen)?;
     checked.findings.extend(omissions.into_iter().flatten());
-    if folder.is_some() && !has_unseen_providers {
-        checked.findings.extend(cluster::placeholder_findings(&checked.properties.values()));
+    if folder.is_some() {
+        checked.findings.extend(cluster::placeholder_findings(&checked.properties.values(), has_unseen_providers));
     }
     checked.findings.extend(cluster::misplaced_properties(cluster, &files));
     let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal());
