@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 use crate::base::yaml::{TextPosition, YamlNode, YamlValue};
 use crate::cluster::finding::{SettingsError, SettingsFinding};
 use crate::cluster::model::Cluster;
+use crate::cluster::schema_check::UnknownKeys;
 use crate::cluster::settings::ClusterSettings;
 use crate::cluster::{migration, schema_check, settings_tree, validate};
 
@@ -37,26 +38,29 @@ pub fn parse_settings(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError
     validate::validate(settings, &root).map_err(invalid)
 }
 
-/// The settings without the keys that this release does not know, such as those of a later one. This is only for the
-/// comparison with their replacement: no node may run with them.
+/// The settings without the keys that this release does not know, such as those of a later one. A misspelt key
+/// counts as the right one, so that its correction is no change. This is only for the comparison with their replacement:
+/// no node may run with them.
 pub fn parse_known_settings(bytes: &[u8]) -> Option<Cluster> {
     let text = settings_tree::decode_settings(bytes).ok()?;
     let mut root = settings_tree::parse_text(&text).ok()?;
     migration::migrate(&text, &mut root).ok()?;
-    let known = render_without(&root, &schema_check::unknown_keys(&root, &settings_schema()));
+    let known = render_known(&root, &schema_check::unknown_keys(&root, &settings_schema()));
     parse_settings("", known.as_bytes()).ok()
 }
 
 /// YAML in flow style. It is not JSON, in which the release 4.10 would become 4.1.
-fn render_without(node: &YamlNode, omitted_keys: &[TextPosition]) -> String {
-    let render = |node| render_without(node, omitted_keys);
+fn render_known(node: &YamlNode, unknown_keys: &UnknownKeys) -> String {
+    let render = |node| render_known(node, unknown_keys);
     match &node.kind {
         YamlValue::Scalar { text, .. } if node.value().is_string() => Json::from(text.as_str()).to_string(),
         YamlValue::Scalar { text, .. } => text.clone(),
         YamlValue::Sequence(items) => format!("[{}]", Vec::from_iter(items.iter().map(render)).join(", ")),
         YamlValue::Mapping(entries) => {
-            let kept = entries.iter().filter(|entry| !omitted_keys.contains(&entry.position));
-            let rendered = kept.map(|entry| format!("{}: {}", Json::from(entry.key.as_str()), render(&entry.value)));
+            let rendered = entries.iter().filter_map(|entry| {
+                let key = unknown_keys.get(&entry.position).map_or(Some(&entry.key), Option::as_ref)?;
+                Some(format!("{}: {}", Json::from(key.as_str()), render(&entry.value)))
+            });
             format!("{{{}}}", Vec::from_iter(rendered).join(", "))
         }
     }

@@ -17,11 +17,13 @@ const OTHER_KEYS: [&str; 8] = [
 ];
 
 /// The words that people put before a subject. The key of a plug-in begins with a name of its own.
-const SCOPES: [&str; 15] = [
+const SCOPES: [&str; 17] = [
     "broker",
     "cleaner",
+    "consumer",
     "default",
     "delete",
+    "group",
     "kafka",
     "local",
     "log",
@@ -35,15 +37,17 @@ const SCOPES: [&str; 15] = [
     "transaction",
 ];
 
-const SUBJECTS: [&str; 10] = [
+const SUBJECTS: [&str; 12] = [
     "cleanup",
     "compaction",
     "flush",
     "min.compaction",
+    "min.in.sync",
     "min.insync",
     "min.isr",
     "replica.factor",
     "replication.factor",
+    "retain",
     "retention",
     "unclean.leader",
 ];
@@ -77,7 +81,8 @@ pub(super) fn is_misspelt_for_records(key: &str, effect: &ConfigLineEffect) -> b
 /// `None` unless the key has one of the [`SUBJECTS`], with at most one wrong letter, after nothing but [`SCOPES`].
 fn words_after_subject(key: &str) -> Option<usize> {
     let key = key.to_ascii_lowercase();
-    let words = Vec::from_iter(key.split(['.', '_', '-']).skip_while(|word| SCOPES.contains(word)));
+    let words = key.split(['.', '_', '-']).skip_while(|word| SCOPES.contains(word));
+    let words = Vec::from_iter(words.filter(|word| !["period", "time"].contains(word)));
     SUBJECTS.iter().find_map(|subject| {
         let (first, rest) = words.split_at_checked(subject.split('.').count())?;
         (strsim::osa_distance(&first.join("."), subject) <= 1).then_some(rest.len())
@@ -119,6 +124,8 @@ mod tests {
              unclean.leader.election flush.ms log.cleaner.delete.retention.hours log.flush.interval.seconds \
              log.message.retention.hours log.segment.retention.hours default.replica.factor \
              transaction.state.replication.factor transaction.state.log.min.insync.replicas \
+             retention.time.ms retention.period.days log.retain.hours group.offsets.retention.minutes \
+             consumer.offsets.retention.minutes default.min.in.sync.replicas \
              cfg.log.retention.hours cfg.unclean.leader.election.enable cfg.offsets.topic.replication.factor",
             true,
         );

@@ -4,7 +4,7 @@
 //! schema of the settings types first, and only a valid tree is passed to serde. Only the keywords that these types
 //! produce are supported; a test fails if a new type adds another.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde_json::Value as Json;
@@ -19,20 +19,22 @@ pub(crate) fn check(node: &YamlNode, schema: &Json) -> Vec<SettingsFinding> {
     SchemaCheck::run(node, schema).findings
 }
 
-/// The positions of the keys that [`check`] reports as unknown.
-pub(crate) fn unknown_keys(node: &YamlNode, schema: &Json) -> Vec<TextPosition> {
+/// By their positions, the keys that [`check`] reports as unknown, each with the absent key that it resembles.
+pub(crate) type UnknownKeys = BTreeMap<TextPosition, Option<String>>;
+
+pub(crate) fn unknown_keys(node: &YamlNode, schema: &Json) -> UnknownKeys {
     SchemaCheck::run(node, schema).unknown_keys
 }
 
 struct SchemaCheck<'a> {
     root: &'a Json,
     findings: Vec<SettingsFinding>,
-    unknown_keys: Vec<TextPosition>,
+    unknown_keys: UnknownKeys,
 }
 
 impl<'a> SchemaCheck<'a> {
     fn run(node: &YamlNode, schema: &'a Json) -> Self {
-        let mut walk = Self { root: schema, findings: Vec::new(), unknown_keys: Vec::new() };
+        let mut walk = Self { root: schema, findings: Vec::new(), unknown_keys: UnknownKeys::new() };
         walk.check_value(node, schema, node.position, "");
         walk
     }
@@ -94,9 +96,11 @@ impl<'a> SchemaCheck<'a> {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                 self.check_value(value, schema, *position, &path);
             } else {
-                self.unknown_keys.push(*position);
                 let known = Vec::from_iter(properties.into_iter().flatten().map(|(key, _)| key.as_str()));
-                let hint = match nearest_name(key, &known) {
+                let near = nearest_name(key, &known);
+                let absent = near.filter(|near| entries.iter().all(|entry| entry.key != *near));
+                self.unknown_keys.insert(*position, absent.map(str::to_owned));
+                let hint = match near {
                     Some(near) => format!("did you mean `{near}`?"),
                     None => format!("known here: {}", known.join(", ")),
                 };

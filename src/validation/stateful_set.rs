@@ -44,8 +44,9 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     }
     let pool = cluster.pool(object_name(object));
     pool.map_or(Ok(()), |pool| check_ordinals(request, pool))?;
-    if let Some(old) = old_template {
-        variables::check_update(old, template, &cluster)?;
+    match old_template {
+        Some(old) => variables::check_update(old, template, &cluster)?,
+        None => variables::check_new(template, &cluster)?,
     }
 
     warnings.extend(inject::stateful_set_warnings(object, namespace, &cluster, config)?);

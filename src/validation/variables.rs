@@ -71,6 +71,13 @@ pub(crate) fn check_retention(
     Ok(warnings)
 }
 
+/// Refuses such a variable in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
+/// it once they have formed the cluster.
+pub(crate) fn check_new(template: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    let findings = cluster::added_misspellings(&[], &variable_lines(template, cluster), cluster.kafka_version);
+    findings.into_iter().find(|_| !cluster.formed).map_or(Ok(()), |finding| Err(finding.into()))
+}
+
 /// An annotation that was left behind must not admit the next loss of records.
 pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> bool {
     old_and_new.map(|object| annotation_lists(object, ACCEPT_ANNOTATION, reason.name())) == [false, true]

@@ -49,8 +49,17 @@ async fn unknown_key_in_former_settings_skips_no_check() {
     assert_refused(&old, "", &format!("write `{MONTH}`")).await;
     let with_id = |settings: &str, id: &str| format!("{settings}\nclusterId: {id}\nformed: true");
     let other_id = with_id(&all(MONTH), "JEXY6aqzQY-32P5TStzaFg");
-    assert_refused(&with_id(&old, "q0vKzSbHQm6oXGrJv8mYmA"), &other_id, "ClusterIdChanged").await;
+    assert_refused(&with_id(&old, "q0vKzSbHQm6oXGrJv8mYmA"), &other_id, "clusterId would change").await;
     assert_eq!(commit(&old, &all(MONTH)).await.unwrap().concat(), warnings(MONTH, MONTH).await);
+}
+
+#[tokio::test]
+async fn misspelt_key_in_former_settings_may_only_be_corrected() {
+    let dirs = "storage: {logDirs: [/var/lib/kafka/data/own]}";
+    let misspelt = dirs.replace("logDirs", "logdirs");
+    commit(&misspelt, dirs).await.unwrap();
+    assert_refused(&misspelt, "", "/var/lib/kafka/data/own").await;
+    assert_refused(&all(MONTH).replace("properties", "propertes"), "", &format!("write `{MONTH}`")).await;
 }
 
 #[tokio::test]
@@ -146,6 +155,8 @@ async fn only_an_added_misspelt_key_for_records_is_refused() {
     let refusal = update_beside(&objects, "statefulsets", &old, &of_bitnami.unwrap()).await.unwrap_err();
     assert!(refusal.contains("(env KAFKA_CFG_LOG_RETENTION_HOURS)"), "{refusal}");
     update_beside(&objects, "statefulsets", &new, &new).await.unwrap();
+    let refusal = update_beside(&objects, "statefulsets", &Value::Null, &new).await.unwrap_err();
+    assert!(refusal.contains("(env KAFKA_LOG_RETENTION_DAYS)"), "{refusal}");
     new["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("PropertiesUnused");
     update_beside(&objects, "statefulsets", &old, &new).await.unwrap();
 }
