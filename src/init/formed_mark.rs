@@ -28,7 +28,7 @@ pub(crate) fn check(inputs: &NodeInputs, wanted: &DesiredStorage, found: &Observ
     };
     let message = format!(
         "{cause}; a node with an empty disk may run as that of a new cluster, and would erase the replicas on this one; \
-         want `formed: true` in the settings, and a new pod"
+         want all pods stopped, and only then `formed: true` in the settings"
     );
     Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message).with_notes(ways_out(inputs)))
 }
@@ -38,7 +38,7 @@ fn ways_out(NodeInputs { cluster, node, run_folder, .. }: &NodeInputs) -> Vec<St
     let name = &cluster.name;
     let mut ways = vec![
         format!(
-            "if the other nodes have run without a break, set it, and delete this pod: `kubectl delete pod {}{flag}`",
+            "only if the other nodes have run without a break, set it, and delete this pod: `kubectl delete pod {}{flag}`",
             node.pod
         ),
         format!("otherwise stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`, and set it"),

@@ -89,18 +89,19 @@ fn agent_of_an_unsupported_release_is_refused_with_the_step() {
         (json!("unknown"), "events-1 has the agent unknown"),
         (json!([]), "events-1 has an agent whose status cannot be read"),
     ] {
+        let step = if version.is_string() { "kubectl kraftlet restart --cluster events" } else { "delete its pod" };
         set_version(version);
         for line in ["rotate-ca", "rotate-ca --lock-out all", "rotate-ca --to own"] {
             let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
-            let names_step = failed.contains("kubectl kraftlet restart --cluster events");
-            assert!(code == 2 && names_step && failed.contains(want), "{line}: {failed}");
+            assert!(code == 2 && failed.contains(step) && failed.contains(want), "{line}: {failed}");
         }
     }
     assert_eq!(proxied.objects.get(SECRET), secret);
 
     // A restart is the way out, so it has no such check.
     set_version(json!("0.7.0"));
-    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run events-1").0, 0);
+    let restarted = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run events-1");
+    assert_eq!(restarted.0, 0, "{restarted:?}");
     set_version(json!("0.10.0"));
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").0, 0);
 }

@@ -108,7 +108,11 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
         if args.dry_run || error.exit() != Exit::Retryable {
             return error;
         }
-        let note = "Run the command again to continue. Without it, the signer continues by itself; kubectl kraftlet status shows when.";
+        let note = if args.lock_out.iter().any(|name| name == ALL_CLIENTS) {
+            "Run the command again. Until it has succeeded, the nodes may trust a key that existed before."
+        } else {
+            "Run the command again to continue. Without it, the signer continues by itself; kubectl kraftlet status shows when."
+        };
         error.with_notes(vec![note.to_owned()])
     })
 }

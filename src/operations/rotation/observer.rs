@@ -163,17 +163,22 @@ fn has_engine(snapshot: &Snapshot) -> bool {
 /// An earlier agent may keep the connections of a removed CA, and its status would not show that.
 fn check_releases(session: &ClusterSession, statuses: &[AgentResponse]) -> Result<(), CommandError> {
     for (agent, status) in statuses {
-        let found = match status {
-            Ok(snapshot) if !is_supported_release(snapshot.agent.version.as_str()) => {
-                format!("the agent {}", snapshot.agent.version)
-            }
-            Err(AgentError::Unreadable { .. }) => "an agent whose status cannot be read".to_owned(),
+        let ClusterSession { cluster, flags, .. } = session;
+        let (found, step) = match status {
+            Ok(snapshot) if !is_supported_release(snapshot.agent.version.as_str()) => (
+                format!("the agent {}", snapshot.agent.version),
+                format!("run kubectl kraftlet restart --cluster {cluster}{flags}"),
+            ),
+            // `restart` needs that status too.
+            Err(error @ AgentError::Unreadable { .. }) => (
+                format!("an agent whose status cannot be read ({error})"),
+                "delete its pod while all partitions are in sync".to_owned(),
+            ),
             Ok(_) | Err(_) => continue,
         };
-        let ClusterSession { cluster, flags, .. } = session;
         let message = format!(
             "{} has {found}; want {OLDEST_SUPPORTED_RELEASE} or later. Upgrade the webhook or the injected manifests, \
-             and run kubectl kraftlet restart --cluster {cluster}{flags}",
+             and {step}",
             agent.name
         );
         return Err(CommandError::new(Exit::ActionRequired, Reason::AgentsOutdated, message));
