@@ -19,7 +19,10 @@ pub struct Template {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// `{podIp}`, `{hostIp}` or `{nodeName}` of a peer, or without the downward API. The second value is the missing variable.
-    #[error("template {0:?} needs {1}, which is known for this pod only, and only if it is set")]
+    #[error(
+        "template {0:?} needs {1}, which is known for this pod only, and only if it is set; if the pod is older than \
+         the template, run kraftlet inject again if you use it, and delete the pod"
+    )]
     MissingValue(String, &'static str),
     #[error(transparent)]
     Invalid(#[from] ReportedError),

@@ -26,6 +26,8 @@ pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
         (Ok(mounted), Some(accepted)) => node::needs_other_mounts(mounted, &accepted.cluster),
         _ => false,
     };
+    let read_for_next_pod = || node::read_for_next_pod(node::read_cluster(&args.settings)?, args);
+    let needs_variable = mounted.is_err() && read_for_next_pod().is_ok();
     let mounted = mounted.and_then(|inputs| Ok((refusals(&inputs, accepted.as_ref())?, inputs)));
     let address_of = |inputs: &NodeInputs| agent_api::local_read_address(&inputs.cluster, &inputs.node);
     match (mounted, accepted) {
@@ -35,8 +37,9 @@ pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
         }
         (Err(error), Some(inputs)) => {
             let settings = CheckedObject::of_pod(DoctorArea::Files, &inputs.node.pod.to_string(), "settings");
-            let refusal = if needs_other_mounts {
-                let cause = format!("the next pod starts only if it mounts a new file: {}", error.message());
+            let refusal = if needs_other_mounts || needs_variable {
+                let need = if needs_variable { "has a new variable" } else { "mounts a new file" };
+                let cause = format!("the next pod starts only if it {need}: {}", error.message());
                 settings.warning(Reason::SettingsRefused, cause)
             } else {
                 let cause = format!("this pod cannot start again with its present settings: {}", error.message());

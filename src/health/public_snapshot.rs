@@ -4,7 +4,7 @@
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::health::node_health::UNKNOWN_KEY;
+use crate::health::node_health::{UNKNOWN_KEY, names_unknown_key};
 use crate::health::order::OrderStatus;
 use crate::health::snapshot::{AgentEvent, Snapshot};
 
@@ -23,7 +23,7 @@ pub fn public_snapshot(snapshot: &Snapshot) -> Snapshot {
 
     // The cause quotes the settings. The verdict of a newer webhook depends on whether it is an unknown key.
     for refusal in public.conditions.iter_mut().filter(|condition| condition.reason == Reason::SettingsRefused) {
-        let cause = if refusal.message.as_str().contains(UNKNOWN_KEY) { UNKNOWN_KEY } else { "they are refused" };
+        let cause = if names_unknown_key(refusal.message.as_str()) { UNKNOWN_KEY } else { "they are refused" };
         let message = format!("this pod cannot start again with its present settings: {cause}; {SEE_PLUGIN}");
         refusal.message = BoundedText::new(message);
     }

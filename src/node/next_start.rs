@@ -8,7 +8,7 @@
 use std::time::SystemTime;
 
 use crate::base::{HasReason, error_chain};
-use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource};
+use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, EXAMPLE_HOST_IP};
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;
 use crate::node::inputs::NodeInputs;
@@ -21,10 +21,6 @@ use crate::storage::{ObservedFile, StorageRefusal};
 /// `present` are the mounted settings, and `started_with` those that this pod was created with.
 /// Sources that issue a leaf for each pod are not checked.
 pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: SystemTime) -> Vec<String> {
-    // The address in `present` is then only an example, which no certificate has.
-    if present.cluster.uses_host_ip() && !started_with.uses_host_ip() {
-        return Vec::new();
-    }
     let mut refusals = Vec::new();
     for certificate in present.cluster.certificates_of(&present.node) {
         let is_mounted = matches!(certificate.source, ConfiguredSource::Secret(_) | ConfiguredSource::Mounted(_));
@@ -75,5 +71,11 @@ fn check_certificate(
     let provisioner = CertificateProvisioner::new(inputs, certificate).map_err(|error| error.message())?;
     let bundle = provisioner.fetch(now).map_err(|error| format!("{} [{}]", error_chain(&error), error.reason()))?;
     let refusals = provisioner.preflight(&bundle, now).into_iter().filter(|finding| finding.is_refusal());
-    Ok(refusals.map(|refusal| refusal.with_reason()).collect())
+
+    // A pod that is older than `{hostIp}` has only the example. Any address of the leaf may be that of the next machine.
+    let example = format!("host {EXAMPLE_HOST_IP};");
+    let may_cover_machine = !bundle.leaf().ip_addresses().is_empty();
+    let messages = refusals.map(|refusal| refusal.with_reason());
+    let certain = messages.filter(|message| !(may_cover_machine && message.contains(&example)));
+    Ok(certain.map(|message| message.replace(&example, "host {hostIp};")).collect())
 }

@@ -79,6 +79,13 @@ fn host_ip_that_only_the_next_pod_gets_is_not_refused() {
     let status = status_with(&cluster, &[POD_VARIABLE], "advertised.listeners");
     assert!(!status.contains("Refused"), "{status}");
     drop(sidecar);
+    let all = findings(&cluster, &[POD_VARIABLE]);
+    assert_eq!(all.iter().find(|one| one["reason"] == "SettingsRefused").unwrap()["severity"], "warning", "{all:#?}");
+
+    let sidecar = start_sidecar(&cluster, &[POD_VARIABLE]);
+    fs::write(cluster.path("mounted/tls.key"), KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    assert!(status_with(&cluster, &[POD_VARIABLE], "MountedCertificateRefused").contains("[KeyMismatch]"));
+    drop(sidecar);
 
     // `init` takes no example.
     assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["needs POD_HOST_IP"]);

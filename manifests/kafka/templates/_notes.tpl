@@ -5,6 +5,7 @@
     {{- range include "kraftlet.kafka.externalAddresses" $ | fromJsonArray }}
       {{- if not .pool }}
         {{- $host := contains ":" .host | ternary (trimAll "[]" .host | printf "[%s]") .host }}
+        {{- $host = .isOfMachine | ternary "<any machine with a broker>" $host }}
 
 Bootstrap address outside Kubernetes: {{ $host }}:{{ eq $.external.type "NodePort" | ternary .nodePort .port }} (listener {{ $listener.name }})
       {{- end }}

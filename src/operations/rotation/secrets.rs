@@ -100,7 +100,7 @@ impl<'a> CaSecrets<'a> {
         let imported = self.import(&secret, name).await?.map_err(failed)?.unwrap_or_else(|| secret.clone());
         let allowed = self.allowed_names(&secret).await?;
         self.check_subjects(&secret, settings, &allowed)?;
-        self.check_node_names(&secret, &allowed)?;
+        self.check_node_names(&secret, settings, &allowed)?;
         Ok((secret, imported))
     }
 
@@ -193,8 +193,12 @@ impl<'a> CaSecrets<'a> {
     }
 
     /// The signer leaves out no name that the settings require. It would refuse the whole certificate.
-    fn check_node_names(&self, secret: &CaSecret, allowed: &[String]) -> Result<(), StepError> {
-        let refused = self.node_names.filtered(|host| !state::is_permitted_for_users_ca(allowed, host)).hosts();
+    fn check_node_names(&self, secret: &CaSecret, settings: &Cluster, allowed: &[String]) -> Result<(), StepError> {
+        // Each machine has its own address.
+        let of_pods =
+            self.session.pods.iter().map(|pod| NodeNames::of_settings(settings, self.session.api.namespace(), pod));
+        let mut refused = BTreeSet::from_iter(of_pods.flat_map(|names| names.hosts()));
+        refused.retain(|host| !state::is_permitted_for_users_ca(allowed, host));
         if refused.is_empty() {
             return Ok(());
         }

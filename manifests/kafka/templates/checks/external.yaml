@@ -46,7 +46,7 @@
   {{- end }}
 
   {{- if and .isOfMachine (or (ne $external.type "NodePort") (eq ($external.externalTrafficPolicy | default "") "Cluster")) }}
-    {{- include "kraftlet.kafka.externalMessage" (list $ (printf "the address %s needs a port that only the broker's own machine serves; want external.type NodePort, and no external.externalTrafficPolicy" .host)) | fail }}
+    {{- include "kraftlet.kafka.externalMessage" (list $ (printf "the address %s needs a port that only the broker's own machine serves; want external.type NodePort, and no external.externalTrafficPolicy%s" .host (empty .pool | ternary "; or another external.bootstrap.host" ""))) | fail }}
   {{- end }}
 
   {{- $address := empty $proxy | ternary (print .host ":" .port) .host }}
