@@ -64,7 +64,7 @@ pub struct CaRotationObservation {
 pub struct CaRotationPeer {
     /// The name of the pod, for messages.
     pub name: String,
-    /// The report of its agent; `None` if the agent is unreachable or too old to send one.
+    /// The report of its agent; `None` if the agent is unreachable, or its status cannot be read.
     pub report: Option<PeerTrustReport>,
     /// Whether all its listeners require a client certificate, and have accepted the fetched leaf as one.
     pub accepts_leaf: bool,

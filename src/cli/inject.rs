@@ -159,7 +159,7 @@ pub(super) fn read(file: &Path) -> Result<String, CommandError> {
         let exit = if error.kind() == io::ErrorKind::NotFound { Exit::Usage } else { Exit::ActionRequired };
         unreadable(exit, &error)
     })?;
-    decode_text(&bytes).map(String::from).map_err(|error| unreadable(Exit::ActionRequired, &error))
+    decode_text(&bytes).map(String::from).map_err(|error| unreadable(Exit::Usage, &error))
 }
 
 /// A longer file is an error. Without its end, some manifests would be missing in the output.

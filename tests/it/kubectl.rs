@@ -508,7 +508,7 @@ fn restart_waits_for_the_disruption_budget() {
     let proxied = cluster();
     let why = "Cannot evict pod as it would violate the pod's disruption budget.";
     proxied.objects.set_refusal(&format!("{PODS}/events-1/eviction"), 429, why);
-    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s --orders-port 9741");
+    let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart --timeout 1s");
     assert_eq!(code, 1);
     assert_eq!(printed, format!("events-1 cannot stop yet: the API server rejected the request: {why}\n"));
     let want = format!(

@@ -85,7 +85,7 @@ fn init_writes_the_levels_of_the_usual_variables() {
     let levels = [("KAFKA_LOG4J_ROOT_LOGLEVEL", "warn"), ("KAFKA_LOG4J_LOGGERS", "kafka.request.logger=DEBUG")];
     let output = cluster.init(&[POD_VARIABLE, levels[0], levels[1]]);
     assert_exit(&output, 0, &[]);
-    assert!(!text(&output.stderr).contains("KAFKA_LOG4J"), "{output:?}");
+    assert!(!text(&output.stdout).contains("KAFKA_LOG4J"), "{output:?}");
     let read = |file: &str| fs::read_to_string(cluster.path("pods/demo-0/run").join(file)).unwrap();
     assert!(read("log4j.properties").ends_with("rootLogger=WARN, stdout\nlog4j.logger.kafka.request.logger=DEBUG\n"));
     let second = read("log4j2.properties");
@@ -97,7 +97,8 @@ fn init_writes_the_levels_of_the_usual_variables() {
     assert!(!read("server.properties").contains("log4j"));
 
     let output = cluster.init(&[POD_VARIABLE, ("KAFKA_LOG4J_ROOT_LOGLEVEL", "LOUD")]);
-    assert_exit(&output, 0, &["without effect (image profile apache): KAFKA_LOG4J_ROOT_LOGLEVEL"]);
+    assert_exit(&output, 0, &[]);
+    assert!(text(&output.stdout).contains("(image profile apache): KAFKA_LOG4J_ROOT_LOGLEVEL"), "{output:?}");
     assert!(!read("log4j2.properties").contains("LOUD"));
 }
 

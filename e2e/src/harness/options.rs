@@ -35,7 +35,7 @@ pub struct RunOptions {
     /// Run the benchmarks, with their limits. They always use the release binary
     #[arg(long)]
     pub benchmarks: bool,
-    /// Run the other builds: images, platforms, fuzzing, licences, and upgrades from older releases
+    /// Run the other builds: images, platforms, fuzzing and licences
     #[arg(long)]
     pub packaging: bool,
     /// Run the functional cases, benchmarks and packaging. Without --only, pods get the release binary

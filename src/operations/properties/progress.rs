@@ -75,7 +75,8 @@ fn obstacle(stored: &Cluster, snapshot: &Snapshot, count: usize) -> Option<Strin
     }
 
     let Some(properties) = &snapshot.properties else {
-        return (count > 0).then(|| format!("not verified: the agent of {pod} is too old, or refuses its settings"));
+        return (count > 0)
+            .then(|| format!("not verified: the agent of {pod} refuses its settings, or has not read them yet"));
     };
     if properties.revision != cluster::live_revision(stored) {
         return Some(format!("pending: {pod} has earlier settings, and gets the present ones within two minutes"));

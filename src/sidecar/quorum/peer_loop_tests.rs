@@ -271,7 +271,7 @@ fn context(publisher: SnapshotPublisher, host: &str) -> SidecarContext {
          - {{name: INTERNAL, port: {BROKER_PORT}, for: [brokers, clients], securityProtocol: PLAINTEXT}}"
     );
     let pools = "{statefulSet: kafka, roles: [broker, controller], replicas: 3, nodeIds: {first: 0, last: 2}}";
-    let inputs = testing::node_inputs("kafka-0", &pools, &settings);
+    let inputs = testing::node_inputs("kafka-0", pools, &settings);
     SidecarContext {
         channels: node_channels(&inputs).unwrap().1,
         state: NodeState::new(testing::controllers(&inputs)),

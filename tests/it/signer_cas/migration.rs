@@ -33,7 +33,6 @@ fn the_cas_of_the_first_release_are_kept() {
     let copy = bench.objects.get(SECRET).unwrap();
     assert_eq!(copy["data"], former[0]["data"]);
     assert_eq!(bench.objects.get(SERVING_SECRET).unwrap()["data"], former[1]["data"]);
-    // 5609f74 needs the label, and the Secret's name in the annotation.
     let annotations = json!({
         "kraftlet.dev/ca": "prod.events", "kraftlet.dev/ca-format": "2",
         "kraftlet.dev/leaves-until": "2999-01-01T00:00:00Z",

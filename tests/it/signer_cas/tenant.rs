@@ -206,7 +206,7 @@ fn ca_of_0_3_0_returns_only_with_its_trust_anchors() {
     let first = TestCa::new("first");
     let mut bench = replaced_by_0_3_0(&first, OTHER_ID);
     restart_signer(&mut bench);
-    // A signer of 0.3.0 takes no name without a dot for that of a cluster.
+    // Only the name of a cluster has a dot.
     assert!(!advised_secret(&mut bench).contains('.'));
     assert_ne!(start_in_new_namespace(&bench, "n-3", "third"), certificates(&first.certificate));
     bench.kill_signers();

@@ -33,7 +33,7 @@ final class StatusFile {
     private static final int MAX_TEXT_LENGTH = 300;
     private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(1);
     private static final int FORMAT_VERSION = 1;
-    /** The format version is a prefix of the id, because kraftlet 0.1.0 rejects a report with another key. */
+    /** The id of this process begins with the format version. */
     private static final String PROCESS = "v" + FORMAT_VERSION + "-" + UUID.randomUUID();
 
     /** The folders in which this process has deleted the previous report. */
