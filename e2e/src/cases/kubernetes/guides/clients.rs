@@ -31,7 +31,8 @@ producer.flush(60)
 END
 "#;
 
-const CONSUME_WITH_PASSWORD: &str = r#"
+/// Runs the tool in place of `TOOL` with the password in the Secret.
+const WITH_PASSWORD: &str = r#"
 password=$(kubectl get secret reports -o go-template='{{.data.password | base64decode}}')
 kubectl exec -i events-0 -c kafka -- bash -e <<END
 echo '$(kubectl get configmap kraftlet-trust -o jsonpath='{.data.events\.truststore\.pem}')' > /tmp/ca.crt
@@ -41,10 +42,14 @@ ssl.truststore.location=/tmp/ca.crt
 sasl.mechanism=SCRAM-SHA-512
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reports" password="$password";
 ' > /tmp/reports.properties
-/run/kraftlet/kafka console-consumer --bootstrap-server events-bootstrap.kafka.svc.cluster.local:9095 \
-  --command-config /tmp/reports.properties --topic orders --group reports --from-beginning --max-messages 1 --timeout-ms 60000
+/run/kraftlet/kafka TOOL --bootstrap-server events-bootstrap.kafka.svc.cluster.local:9095 --command-config /tmp/reports.properties
 END
 "#;
+
+/// A server-side apply conflicts with the fields of a Secret that `kubectl create` has made.
+const CREATE_SECRET_BY_HAND: &str = "kubectl delete secret reports
+kubectl create secret generic reports --from-literal=password=former
+";
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
@@ -55,6 +60,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         reader.run("kubectl delete clusterrolebinding,clusterrole,rolebinding,role events-clients\n", "")?;
         use_load_balancers(kafka, reader)?;
         use_password(reader)?;
+        change_password(kafka, reader)?;
         trust_other_ca(reader)
     })
 }
@@ -97,7 +103,17 @@ fn add_listener(reader: &PageReader<'_>, link: &str, earlier: &[&str]) -> Result
 
 fn use_password(reader: &PageReader<'_>) -> Result<()> {
     add_listener(reader, "how-to/sasl.md#SCRAM", &[EXTERNAL])?;
-    reader.run(CONSUME_WITH_PASSWORD, "first order")
+    let consume =
+        "console-consumer --topic orders --group reports --from-beginning --max-messages 1 --timeout-ms 60000";
+    reader.run(&WITH_PASSWORD.replace("TOOL", consume), "first order")
+}
+
+fn change_password(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    reader.run(CREATE_SECRET_BY_HAND, "")?;
+    reader.follow("how-to/sasl.md#Create a user, or change a password")?;
+    kafka.context.eventually("the new password of the Secret logs in", || {
+        reader.run(&WITH_PASSWORD.replace("TOOL", "topics --list"), "orders")
+    })
 }
 
 fn trust_other_ca(reader: &PageReader<'_>) -> Result<()> {
