@@ -22,6 +22,7 @@ pub(crate) mod logins;
 pub(crate) mod sasl;
 pub(crate) mod kafka_tools;
 pub(crate) mod rights;
+pub(crate) mod everyday_commands;
 pub(crate) mod certificates;
 pub(crate) mod changed_ca;
 pub(crate) mod rotation_orders;
@@ -131,6 +132,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         sasl::cases(),
         kafka_tools::cases(),
         rights::cases(),
+        everyday_commands::cases(),
         companions::cases(),
         mirror::cases(),
         live_properties::cases(),

@@ -14,12 +14,13 @@ use crate::testbed::context::CaseContext;
 const TOOLS_PACKAGE: &str = "org.apache.kafka.tools";
 
 /// Each tool with its class, and with the package that has it in Kafka 3.9.
-const TOOLS: [(&str, &str, &str); 10] = [
+const TOOLS: [(&str, &str, &str); 11] = [
     ("acls", "AclCommand", "kafka.admin"),
     ("cluster", "ClusterTool", TOOLS_PACKAGE),
     ("configs", "ConfigCommand", "kafka.admin"),
     ("console-consumer", "consumer.ConsoleConsumer", TOOLS_PACKAGE),
     ("console-producer", "ConsoleProducer", "kafka.tools"),
+    ("consumer-groups", "consumer.group.ConsumerGroupCommand", TOOLS_PACKAGE),
     ("features", "FeatureCommand", TOOLS_PACKAGE),
     ("leader-election", "LeaderElectionCommand", TOOLS_PACKAGE),
     ("metadata-quorum", "MetadataQuorumCommand", TOOLS_PACKAGE),

@@ -281,7 +281,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Some partitions exist only on this broker. They are unavailable until it is back.
     ///
-    /// To avoid that, raise their replication factor.
+    /// To avoid that, [raise their replication factor](../how-to/topics-and-companions.md#raise-the-replication-factor).
     PartitionsNotReplicated,
 
     /// It is not known yet whether another node is about to stop, or whether its replicas copy records.
@@ -343,7 +343,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Partitions have no more replicas than `min.insync.replicas`. Writes with `acks=all` fail until the broker is
     /// back.
     ///
-    /// To avoid that, raise the replication factor.
+    /// To avoid that, [raise the replication factor](../how-to/topics-and-companions.md#raise-the-replication-factor).
     ReplicationFactorTooLow,
 
     /// Replicas that Kafka lists as in sync copy no records, so writes with `acks=all` wait. The broker does not count for the stop of another one.
