@@ -468,6 +468,9 @@
 - recipe: Enable tiered storage
   properties: [remote.log.storage.system.enable=true, rsm.config.chunk.size=4194304, remote.log.metadata.manager.listener.name=INTERNAL]
   want: {}
+- recipe: Put the metadata log on its own disk
+  properties: [log.dirs=/var/lib/kafka/data/log, metadata.log.dir=/var/lib/kafka/metadata/log]
+  want: {StatefulSet/events/spec/volumeClaimTemplates/1/metadata/name: metadata}
 - recipe: Change the timing of the readiness probe
   properties: []
   want:

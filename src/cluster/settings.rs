@@ -309,7 +309,8 @@ pub(crate) struct StorageSettings {
     /// A dedicated controller uses only the directory of the metadata log.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub log_dirs: Vec<String>,
-    /// The metadata log directory; by default the first of `logDirs`.
+    /// The metadata log directory; by default the first of `logDirs`. Only a new cluster can choose it: the log of an
+    /// existing node cannot move.
     pub metadata_log_dir: Option<String>,
     /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost. For one start only.
     #[schemars(extend("maxItems" = MAX_NAMES))]
@@ -328,7 +329,8 @@ pub struct CertificateSettings {
     /// Additional names or addresses in the certificate. Templates, as `host`.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub names: Vec<String>,
-    /// The key algorithm: ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096.
+    /// The algorithm of the nodes' keys: ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096. The keys that kraftlet
+    /// creates for CAs and for clients are always ecdsa-p256.
     pub key_algorithm: String,
     /// The lifetime of a new certificate, for example 30d, 12h or 90m.
     pub lifetime: String,

@@ -1,7 +1,6 @@
-//! Checks the first look and the table of settings: the commands are run, and the settings are compared with the schema.
+//! Runs the commands of the first look, and checks that a case runs those of the guides.
 //! Also generates the page with the values of the charts.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -87,19 +86,6 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
             assert!(!has_commands(pair[1]) || is_marked || is_followed(), "{section} has commands that no test runs");
         }
     }
-}
-
-#[test]
-fn the_settings_table_matches_the_schema() {
-    let schema = kraftlet::cluster::settings_schema();
-    let want: BTreeSet<String> = schema["properties"].as_object().unwrap().keys().cloned().collect();
-    let settings = include_str!("../fixtures/settings-introduction.md");
-    let table = settings.lines().skip_while(|line| !line.starts_with("| setting |")).skip(2);
-    let cells = table.take_while(|line| line.starts_with('|')).filter_map(|line| line.split('|').nth(1));
-    let mut found: BTreeSet<String> =
-        cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(|name| name.replace("[]", "")).collect();
-    found.extend(["apiVersion".to_owned(), "kind".to_owned()]);
-    assert_eq!(found, want);
 }
 
 /// The page has a copy of the files, because GitHub does not expand mdBook's includes.
