@@ -43,6 +43,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/guides/mod.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/recipes.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/sources.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/host_ip.rs"),
         include_str!("../../e2e/src/cases/kubernetes/rehearsal.rs"),
         include_str!("../../e2e/src/cases/kubernetes/kafka_upgrade.rs"),
         include_str!("../../e2e/src/cases/kubernetes/journey.rs"),
