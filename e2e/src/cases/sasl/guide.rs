@@ -31,7 +31,9 @@ settings:
 const REFERENCE: &str = "${dir:/etc/users:reports}";
 
 /// A stand-in for kubectl, whose Secret is the file `secret`. The Secret exists, and `kubectl create` has created it.
+/// As in the shell of a reader, a failed command does not end the block.
 const KUBECTL: &str = r#"
+set +e
 kubectl() {
   case "$*" in
   "create secret "*--dry-run=client*) cat ;;
