@@ -431,7 +431,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
 
 #[test]
 fn malformed_or_missing_file_is_refused() {
-    let malformed = with_files("true", &[("server.properties", "log.retention.ms=-1\na.b=C:\\users\n")]);
+    let malformed =
+        with_files("cp /in/server.properties f", &[("server.properties", "log.retention.ms=-1\na.b=C:\\users\n")]);
     assert_refused(&malformed, &["/in/server.properties: line 2:"]);
     convert(&replaced(&malformed, "users", "data"), &[]);
 
@@ -603,7 +604,7 @@ fn command_of_an_unknown_image_finds_kafka() {
 fn domain_stays_and_former_tls_properties_go() {
     let file = "controller.quorum.voters=0@orders-0.orders-pods.shop.svc.corp.example:9093\nauthorizer.class.name=\n\
                 ssl.cipher.suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384\n";
-    let former = with_files("true", &[("server.properties", file)]);
+    let former = with_files("kafka-server-start.sh /in/server.properties", &[("server.properties", file)]);
 
     let converted = convert(&with_variable(&former, "KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM", ""), &[]);
 

@@ -367,7 +367,8 @@ fn address_of_oauth_keys_must_be_allowed_in_the_jvm() {
     assert!(result.contains(&format!(" -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url} ")), "{result}");
     let moved = injected(&replaced(&result, &format!("'{url}'"), "'https://idp.example.com/new'"));
     assert!(moved.contains("urls=https://idp.example.com/new ") && !moved.contains(url), "{moved}");
-    check(&manifest.replace(url, "${env:KEYS}"), &["want -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="]);
+    let own_arguments = manifest.replace(CONTAINER, &format!("{CONTAINER}        - {{name: EXTRA_ARGS, value: ''}}\n"));
+    check(&own_arguments, &["want -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="]);
 
     let of_other = format!("-Xmx256m -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}/old");
     check(&manifest.replace("-Xmx256m", &of_other), &["Kafka will not start"]);

@@ -22,7 +22,7 @@ const SECRET: &str = "/api/v1/namespaces/cas/secrets/prod.events";
 fn set_settings(proxied: &FakeCluster, source: &str, replicas: u32) {
     let settings = format!(
         "apiVersion: kraftlet.dev/v1\nkind: KafkaCluster\nname: events\nclusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n\
-         kafkaVersion: 4.4.0\npools: [{{statefulSet: events, roles: [broker, controller], replicas: {replicas}}}]\n\
+         formed: true\nkafkaVersion: 4.4.0\npools: [{{statefulSet: events, roles: [broker, controller], replicas: {replicas}}}]\n\
          certificates: {{node: {{source: {source}}}}}\n"
     );
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
@@ -158,7 +158,9 @@ fn ca_of_another_owner_is_refused_with_the_steps() {
         assert!(code == 2 && failed.contains("[CaNotManaged]") && failed.contains(want), "{failed}");
     };
     proxied.objects.edit(SECRET, |secret| secret["metadata"]["annotations"] = json!({}));
-    check("docs/how-to/own-ca.md");
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 1s");
+    assert!(code == 1 && failed.contains("the signer has not imported Secret prod.events"), "{failed}");
+
     set_settings(&proxied, "{secret: {name: events-tls}}", 2);
     check("1. Have both CAs in ca.crt of Secret events-tls");
     set_settings(&proxied, "{certManager: {issuer: {name: company}}}", 2);

@@ -110,7 +110,7 @@ pub(crate) fn run_plugin(proxied: &FakeCluster, script: &str, line: &str) -> (i3
     let _served = fake_kubectl_proxy::serve(&proxied, &socket);
     let command = plugin_command(&socket, folder.path(), script, line);
     let output = Command::from_std(command).timeout(LONG_TIMEOUT).output().unwrap();
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "{output:?}");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code().unwrap(), text(&output.stdout), text(&output.stderr))
 }
