@@ -9,9 +9,12 @@ use std::rc::Rc;
 use std::sync::mpsc as threads;
 use std::time::Duration;
 
+use tokio::task::LocalSet;
 use tokio::time::Instant;
 
-use crate::agent::certificate_stores::{CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask};
+use crate::agent::certificate_stores::{
+    CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask, RefreshAnchorsTask,
+};
 use crate::agent::context::{NodeState, SidecarContext};
 use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
@@ -19,9 +22,10 @@ use crate::certificates::{CertificateBundle, LeafIssuance, RenewalError, Renewal
 use crate::cluster::ReloadSetting;
 use crate::node;
 use crate::node::{InputArgs, NodeInputs, QuorumClientConfig, node_channels};
+use crate::pki::testing::TestCertificate;
 use crate::pki::{Certificate, RenewPoint, testing};
 use crate::quorum::ShutdownTimeouts;
-use crate::reload::{NodeChannels, NodeProperties};
+use crate::reload::{ListenerName, NodeChannels, NodeProperties};
 
 /// The result of a fetch.
 #[allow(clippy::large_enum_variant, reason = "there is one of it at a time")]
@@ -39,6 +43,8 @@ pub(crate) struct MemoryStores {
     backup: RefCell<Option<CertificateBundle>>,
     /// The present trust anchors of the source; `None`: there is no CA rotation.
     pub(crate) source_anchors: RefCell<Option<Vec<Certificate>>>,
+    /// What a refresh makes of these; `None`: it fails.
+    pub(crate) uncached_anchors: RefCell<Option<Vec<Certificate>>>,
     fetches: RefCell<VecDeque<FakeFetch>>,
     /// The operations, with their times.
     pub(crate) operations: RefCell<Vec<(&'static str, Instant)>>,
@@ -90,6 +96,14 @@ impl CertificateStores for MemoryStores {
         Ok(self.source_anchors.borrow().clone().map(task))
     }
 
+    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+        let Some(anchors) = self.uncached_anchors.borrow().clone() else {
+            return Ok(Box::new(|| Err(RenewalError::new(Reason::SignerUnreachable, "the source is unavailable"))));
+        };
+        self.source_anchors.replace(Some(anchors));
+        Ok(Box::new(|| Ok(())))
+    }
+
     fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>) -> Result<(), RenewalError> {
         Ok(())
     }
@@ -123,9 +137,30 @@ pub(crate) fn memory_stores(source: impl IntoIterator<Item = FakeFetch>) -> Rc<M
         installed: RefCell::new(bundle(30)),
         backup: RefCell::default(),
         source_anchors: RefCell::default(),
+        uncached_anchors: RefCell::default(),
         fetches: source.into_iter().collect::<VecDeque<_>>().into(),
         operations: RefCell::default(),
     })
+}
+
+/// The same for one listener, with a source that gives no leaf.
+pub(crate) fn listener_stores(listener: &str) -> Rc<MemoryStores> {
+    let mut stores = memory_stores([]);
+    Rc::get_mut(&mut stores).unwrap().profile.listeners.push(ListenerName::new(listener));
+    stores
+}
+
+/// A CA that is valid now, whatever the clock of this machine shows.
+pub(crate) fn lasting_ca(name: &str) -> TestCertificate {
+    let mut params = testing::ca_params(name);
+    params.not_before = (testing::now() - testing::days(9000)).into();
+    params.not_after = (testing::now() + testing::days(9000)).into();
+    TestCertificate::self_signed(params, &rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
+pub(crate) fn run_with_paused_clock(test: impl Future<Output = ()>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    LocalSet::new().block_on(&runtime.unwrap(), test);
 }
 
 /// A bundle whose leaf is valid for this many minutes.

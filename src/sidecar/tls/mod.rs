@@ -12,3 +12,5 @@ mod step_log;
 pub(super) mod renewal_loop;
 mod silent_listeners;
 pub(super) mod channel_loop;
+#[cfg(test)]
+mod trust_order_tests;

@@ -212,11 +212,11 @@ mod tests {
     use std::sync::{Arc, mpsc as threads};
 
     use tokio::sync::watch;
-    use tokio::task::{JoinHandle, LocalSet, spawn_local};
+    use tokio::task::{JoinHandle, spawn_local};
     use tokio::time::{Instant, advance, timeout};
 
     use super::*;
-    use crate::agent::testing::{FakeFetch, MemoryStores, bundle, memory_stores};
+    use crate::agent::testing::{FakeFetch, MemoryStores, bundle, memory_stores, run_with_paused_clock};
     use crate::agent::{OrderProgress, SnapshotPublisher, testing};
     use crate::agent_api::OrderKind;
     use crate::base::Reason;
@@ -318,11 +318,6 @@ mod tests {
 
     /// Passes at once, because the clock is paused.
     const HOUR: Duration = Duration::from_secs(60 * 60);
-
-    fn run_with_paused_clock(test: impl Future<Output = ()>) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-        LocalSet::new().block_on(&runtime.unwrap(), test);
-    }
 
     #[test]
     fn failed_fetch_is_retried_with_growing_pauses() {

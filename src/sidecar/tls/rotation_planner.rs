@@ -301,22 +301,15 @@ mod tests {
     use tokio::time::{advance, timeout};
 
     use super::*;
-    use crate::agent::testing::{MemoryStores, memory_stores};
+    use crate::agent::testing::{MemoryStores, lasting_ca, memory_stores};
     use crate::agent::{CertificateStores, SnapshotPublisher, testing};
     use crate::health::testing::full_snapshot;
-    use crate::pki::testing::{TestCertificate, ca_params, days, leaf_params, now, root};
+    use crate::pki::testing::{TestCertificate, days, leaf_params, now, root};
 
     fn executor(stores: &Rc<MemoryStores>) -> RenewalExecutor {
         let (publisher, _) = SnapshotPublisher::new(full_snapshot());
         let context = Rc::new(testing::context(publisher, stores));
         RenewalExecutor::new(context, Rc::clone(stores) as Rc<dyn CertificateStores>)
-    }
-
-    /// A CA that is valid now, whatever the clock of this machine shows.
-    fn lasting_ca(name: &str) -> TestCertificate {
-        let mut params = ca_params(name);
-        (params.not_before, params.not_after) = ((now() - days(9000)).into(), (now() + days(9000)).into());
-        TestCertificate::self_signed(params, &rcgen::PKCS_ECDSA_P256_SHA256)
     }
 
     /// A bundle whose leaf is valid for as long as its CA.
