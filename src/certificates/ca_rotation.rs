@@ -27,16 +27,15 @@
 //! Without kraftlet's SSL engine, Kafka's raft client keeps the stores that it loaded at start (KAFKA-20025). Then a
 //! peer trusts a CA only when all its channels do, and the stages wait for restarts that a person triggers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::certificates::renewal_task::{RenewalError, TaskResult};
+use crate::certificates::truststore_change::{AnchorFingerprints, PlannedTruststore};
 use crate::cluster::ReloadSetting;
 use crate::pki;
 use crate::pki::{Certificate, Fingerprint};
-
-pub type AnchorFingerprints = BTreeSet<Fingerprint>;
 
 /// The observations of one node for one of its certificates.
 #[derive(Debug, Clone)]
@@ -56,7 +55,7 @@ pub struct CaRotationObservation {
     /// Whether the truststore also verifies client certificates, which kraftlet cannot observe. They may be of the old
     /// CA, so it stays trusted until it expires or a person removes it.
     pub verifies_clients: bool,
-    /// Anchors that clients no longer need, by order of a person. A restart of the agent forgets the order.
+    /// Anchors that clients no longer need: those of an order, and earlier certificates of a CA that stays.
     pub forgotten_anchors: AnchorFingerprints,
 }
 
@@ -269,6 +268,21 @@ impl CaRotationPeer {
 }
 
 impl CaRotationStep {
+    /// The truststore after this step, from the trust anchors that it was planned with.
+    pub fn truststore(&self, installed: &[Certificate], source: &[Certificate]) -> PlannedTruststore {
+        let anchors: Vec<Certificate> = match self {
+            Self::InstallTrust(_) => {
+                let added = source.iter().filter(|one| !installed.contains(one));
+                installed.iter().chain(added).cloned().collect()
+            }
+            Self::RemoveAnchors(old) => {
+                installed.iter().filter(|one| !old.contains(&one.fingerprint())).cloned().collect()
+            }
+            Self::Settled | Self::FetchLeaf | Self::InstallLeaf | Self::Wait(_) => Vec::new(),
+        };
+        if anchors.is_empty() { PlannedTruststore::Unchanged } else { PlannedTruststore::Anchors(anchors) }
+    }
+
     /// What the step means for the renewal that wants to install the fetched leaf.
     pub fn task_result(&self) -> TaskResult {
         match self {

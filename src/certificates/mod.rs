@@ -2,6 +2,7 @@
 
 mod node_jitter;
 mod schedule;
+mod truststore_change;
 mod renewal_task;
 mod renewal;
 mod leaf_spec;
@@ -20,8 +21,8 @@ mod ca_rotation;
 pub use bundle::CertificateBundle;
 pub use ca_expiry::{CaLocation, ca_expiry, first_ca_expiry, signer_ca_stem};
 pub use ca_rotation::{
-    AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
-    PeerTrustReport, is_regular_renewal, next_rotation_step, verifying_anchors,
+    CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep, PeerTrustReport,
+    is_regular_renewal, next_rotation_step, verifying_anchors,
 };
 pub use install::{
     InstalledStores, StoreFormat, copy_step, install_steps, read_installed, read_truststore, reusable_bundle,
@@ -34,8 +35,8 @@ pub use node_trust::node_trust_warnings;
 pub use preflight::{expiry_warning, preflight};
 pub use renewal::{RenewalState, step_renewal};
 pub use renewal_task::{
-    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
-    RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, RollbackSupport, StoreRole, TaskResult,
+    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RefreshOrderState, RenewalAction, RenewalError,
+    RenewalEvent, RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, RollbackSupport, StoreRole, TaskResult,
 };
 pub use requirements::{CertificateRequirements, LeafAudience, PrincipalAuthorization};
 pub use schedule::RenewalSchedule;
@@ -52,5 +53,6 @@ pub use sources::signer::{CaRevisions, FETCH_RETRY_TIMEOUT, SIGNER_CA, SignerCli
 pub use sources::small_file::{ContentHash, ReadFile, SmallFileError};
 pub(crate) use sources::small_file::{MAX_READS, read_together};
 pub use sources::{BundleSource, SourceError};
+pub use truststore_change::{AnchorFingerprints, PlannedTruststore, RemovalOrderState, old_cas};
 pub use truststore_check::subject_or_fingerprint;
 pub(crate) use truststore_check::{check_trust, unloadable_certificates};

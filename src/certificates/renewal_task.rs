@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::certificates::node_jitter::NodeJitter;
 use crate::certificates::schedule::RenewalSchedule;
+use crate::certificates::truststore_change::{AnchorFingerprints, PlannedTruststore};
 use crate::pki::{Fingerprint, Validity, timestamp};
 
 /// The parameters of one [`RenewalState`](crate::certificates::renewal::RenewalState). They never change.
@@ -47,7 +48,17 @@ pub enum RenewalEvent {
     /// The source is asked now, without a wait for the slot of this node. Unlike an order, this installs no leaf that was
     /// rolled back or is outdated.
     PeerHasOtherCa,
-    /// The CA rotation requires another truststore on this node; see [`crate::certificates::ca_rotation`].
+    /// A person ordered `refresh-trust`.
+    RefreshOrdered,
+    /// The source was asked for that order, and the CA rotation was planned with its response.
+    Refreshed(Result<(), RenewalError>),
+    /// A person ordered `forget-old-trust`.
+    RemovalOrdered,
+    /// The installed trust anchors that the source does not name now.
+    OldCasFound(AnchorFingerprints),
+    /// What the CA rotation wants installed; see [`crate::certificates::ca_rotation`]. It starts no installation.
+    TruststorePlanned(PlannedTruststore),
+    /// The planned truststore is to be installed as soon as no task runs.
     TruststoreDue,
     /// The result of the task with this number. It is ignored for any task but the latest.
     TaskEnded(u64, TaskResult),
@@ -70,9 +81,10 @@ pub enum RenewalTask {
     Preflight,
     /// Check with [`crate::certificates::ca_rotation`] whether the peers are ready for the fetched leaf. The results
     /// are those of [`CaRotationStep::task_result`](crate::certificates::ca_rotation::CaRotationStep::task_result).
+    /// [`RenewalEvent::TruststorePlanned`] comes before the result.
     CheckPeers,
     /// Write a store and back up the one it replaces, a keystore only if its leaf is verified:
-    /// [`TaskResult::Installed`]. For the truststore also [`TaskResult::NothingToInstall`].
+    /// [`TaskResult::Installed`]. The truststore is the planned one; without one: [`TaskResult::NothingToInstall`].
     Install(StoreRole),
     /// Have Kafka reload the store: [`TaskResult::Reloaded`].
     Reload(StoreRole),
@@ -167,6 +179,19 @@ pub enum RenewalOrderState {
     Installed,
     /// Kept until the next order.
     Finished(RenewalResult),
+}
+
+/// The state of the last order `refresh-trust`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum RefreshOrderState {
+    #[default]
+    None,
+    Given,
+    /// The CA rotation was planned with the present trust anchors of the source. The order is done when no other
+    /// truststore is planned, and Kafka has loaded the installed one.
+    Planned,
+    /// Kept until the next order.
+    Finished(Result<(), RenewalError>),
 }
 
 /// The result of the last renewal, or what the current one waits for.

@@ -15,6 +15,7 @@
 //! - No state has to survive a crash: after a restart the installed stores are verified, and the renewal continues.
 //! - Truststores have their own install, reload and verify tasks, started by the CA rotation. Only the process that
 //!   installed a truststore can roll it back: after a restart it is unknown what the backup belongs to.
+//! - An order is an event that is recorded in the state. It never cancels a running task.
 //! - Each task has a number. The result of an older task is ignored, so late and repeated results have no effect.
 //! - Times are compared with the clock, and no remaining wait is longer than the original one. So a clock change
 //!   can only shorten or restart a wait.
@@ -25,10 +26,12 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::Reason;
 use crate::certificates::renewal_task::{
-    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RenewalAction, RenewalError, RenewalEvent,
-    RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf, UnverifiedTruststore,
+    FetchedContent, LastRenewal, LeafIdentity, LeafIssuance, RefreshOrderState, RenewalAction, RenewalError,
+    RenewalEvent, RenewalOrderState, RenewalPolicy, RenewalResult, RenewalTask, StoreRole, UnverifiedLeaf,
+    UnverifiedTruststore,
 };
 use crate::certificates::schedule::{MAX_INSTALL_DELAY, RETRY_PERIOD, retry_delay};
+use crate::certificates::truststore_change::{PlannedTruststore, RemovalOrderState};
 
 /// A CA rotation waits for the slowest node, and the other nodes should continue soon after it is ready.
 const PEER_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -56,7 +59,10 @@ pub struct RenewalState {
     /// When to install a truststore, or to continue with the unverified one.
     truststore_at: Option<SystemTime>,
     is_truststore_due: bool,
+    pub planned_truststore: PlannedTruststore,
     pub order: RenewalOrderState,
+    pub refresh_order: RefreshOrderState,
+    pub removal_order: RemovalOrderState,
     /// Consecutive failures.
     pub failures: u32,
     started_at: Option<SystemTime>,
@@ -99,6 +105,13 @@ impl RenewalState {
 
     fn has_pending_leaf(&self) -> bool {
         self.fetched.is_some() || self.unverified_leaf != UnverifiedLeaf::Nothing
+    }
+
+    fn finish_refresh(&mut self) {
+        let is_loaded = self.planned_truststore == PlannedTruststore::Unchanged && self.has_verified_truststore();
+        if self.refresh_order == RefreshOrderState::Planned && is_loaded {
+            self.refresh_order = RefreshOrderState::Finished(Ok(()));
+        }
     }
 
     fn source_changed(&mut self, policy: &RenewalPolicy, now: SystemTime) {
@@ -318,6 +331,12 @@ pub fn step_renewal(
         RenewalEvent::SourceChanged => state.source_changed(policy, now),
         RenewalEvent::Ordered => state.order = RenewalOrderState::Given,
         RenewalEvent::PeerHasOtherCa => state.source_fetch_at = Some(now),
+        RenewalEvent::RefreshOrdered => state.refresh_order = RefreshOrderState::Given,
+        RenewalEvent::Refreshed(Ok(())) => state.refresh_order = RefreshOrderState::Planned,
+        RenewalEvent::Refreshed(Err(error)) => state.refresh_order = RefreshOrderState::Finished(Err(error)),
+        RenewalEvent::RemovalOrdered => state.removal_order = RemovalOrderState::Given,
+        RenewalEvent::OldCasFound(old_cas) => state.removal_order = state.removal_order.narrowed(&old_cas),
+        RenewalEvent::TruststorePlanned(truststore) => state.planned_truststore = truststore,
         RenewalEvent::TruststoreDue => {
             state.is_truststore_due = true;
             state.truststore_at.get_or_insert(now);
@@ -328,6 +347,7 @@ pub fn step_renewal(
             }
         }
     }
+    state.finish_refresh();
     let action = match next {
         Some(task) => state.start_task(task, now),
         None => state.next_action(policy, now),

@@ -1,4 +1,5 @@
-//! The orders that the renewal loop of one certificate has accepted.
+//! The orders that the renewal loop of one certificate has accepted. It turns them into events, and reports their
+//! progress from the state.
 
 use std::rc::Rc;
 
@@ -6,12 +7,13 @@ use crate::agent::{CertificateOrder, OrderProgress};
 use crate::agent_api::OrderKind;
 use crate::base::Reason;
 use crate::certificates::{
-    AnchorFingerprints, LastRenewal, RenewalEvent, RenewalOrderState, RenewalResult, RenewalState,
+    AnchorFingerprints, LastRenewal, RefreshOrderState, RemovalOrderState, RenewalEvent, RenewalOrderState,
+    RenewalResult, RenewalState,
 };
 use crate::cluster::ReloadSetting;
 use crate::health::OrderState;
 use crate::sidecar::tls::publish_renewal;
-use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TrustRefresh};
+use crate::sidecar::tls::renewal_executor::RenewalExecutor;
 
 /// Accepted orders that have not ended.
 #[derive(Default)]
@@ -19,7 +21,7 @@ pub(crate) struct OpenOrders {
     renewals: Vec<Rc<OrderProgress>>,
     trust_refreshes: Vec<Rc<OrderProgress>>,
     anchor_removals: Vec<Rc<OrderProgress>>,
-    /// The CAs of the truststore that these orders remove.
+    /// The CAs that these orders have covered. They only decide the reported result.
     old_cas: AnchorFingerprints,
 }
 
@@ -36,24 +38,24 @@ impl OpenOrders {
         match order.kind {
             OrderKind::Renew { .. } => {
                 self.renewals.push(order.progress);
-                return RenewalEvent::Ordered;
+                RenewalEvent::Ordered
             }
             OrderKind::RefreshTrust { .. } => {
-                executor.trust_refresh.replace(Some(TrustRefresh::Ordered));
                 self.trust_refreshes.push(order.progress);
+                RenewalEvent::RefreshOrdered
             }
             OrderKind::ForgetOldTrust { .. } if executor.stores.profile().is_managed => {
-                executor.forgotten_anchors.replace(Some(AnchorFingerprints::new()));
                 self.anchor_removals.push(order.progress);
+                RenewalEvent::RemovalOrdered
             }
             OrderKind::ForgetOldTrust { .. } => {
                 let message = "kraftlet does not write this truststore: the node is attached";
                 order.progress.report(OrderState::Failed, Reason::StoreNotManaged, message);
+                RenewalEvent::Tick
             }
             // `dispatch` does not send them here.
-            OrderKind::UpgradeFeatures(_) | OrderKind::Rebalance(_) | OrderKind::SetLogLevel(_) => {}
+            OrderKind::UpgradeFeatures(_) | OrderKind::Rebalance(_) | OrderKind::SetLogLevel(_) => RenewalEvent::Tick,
         }
-        RenewalEvent::Tick
     }
 
     /// Reports the progress of all open orders, and drops those that have ended. `outcome` is that of a renewal that
@@ -79,25 +81,22 @@ impl OpenOrders {
             self.renewals.iter().for_each(|one| one.report(order_state, reason, &message));
             self.renewals.retain(|_| order_state == OrderState::Running);
         }
-        self.end_trust_refreshes(executor, state);
-        match &*executor.forgotten_anchors.borrow() {
-            Some(remaining) => self.old_cas.extend(remaining),
-            None => self.end_anchor_removals(executor, state),
+        self.end_trust_refreshes(state);
+        match &state.removal_order {
+            RemovalOrderState::Given => {}
+            RemovalOrderState::Running(remaining) => self.old_cas.extend(remaining),
+            RemovalOrderState::None => self.end_anchor_removals(executor, state),
         }
     }
 
-    /// The orders end when Kafka has loaded what was planned.
-    fn end_trust_refreshes(&mut self, executor: &RenewalExecutor, state: &RenewalState) {
-        let is_loaded = executor.planned_anchors.borrow().is_empty() && state.has_verified_truststore();
-        let refresh = executor.trust_refresh.borrow().clone();
-        let (order_state, reason, message) = match &refresh {
-            Some(TrustRefresh::Failed(error)) => (OrderState::Failed, error.reason, error.message.as_str()),
-            Some(TrustRefresh::Planned) if is_loaded => {
+    fn end_trust_refreshes(&mut self, state: &RenewalState) {
+        let (order_state, reason, message) = match &state.refresh_order {
+            RefreshOrderState::None | RefreshOrderState::Given | RefreshOrderState::Planned => return,
+            RefreshOrderState::Finished(Ok(())) => {
                 (OrderState::Done, Reason::TrustAnchorsCurrent, "Kafka trusts the present CAs of the source")
             }
-            Some(TrustRefresh::Ordered | TrustRefresh::Planned) | None => return,
+            RefreshOrderState::Finished(Err(error)) => (OrderState::Failed, error.reason, error.message.as_str()),
         };
-        executor.trust_refresh.replace(None);
         self.trust_refreshes.drain(..).for_each(|one| one.report(order_state, reason, message));
     }
 

@@ -1,5 +1,7 @@
 //! Executes the tasks that the state machine in `src/certificates/renewal/mod.rs` returns for one certificate.
 //!
+//! The executor keeps key material and timings. Orders and plans are in the state, which each task gets.
+//!
 //! This file does I/O.
 
 use std::cell::{Cell, RefCell};
@@ -11,8 +13,8 @@ use tokio::time::Instant;
 use crate::agent::{CertificateStores, SidecarContext};
 use crate::base::Reason;
 use crate::certificates::{
-    AnchorFingerprints, CertificateBundle, FetchedContent, LeafIdentity, RenewalError, RenewalTask, StoreRole,
-    TaskResult,
+    CertificateBundle, FetchedContent, LeafIdentity, PlannedTruststore, RenewalError, RenewalState, RenewalTask,
+    StoreRole, TaskResult,
 };
 use crate::pki::{Certificate, Fingerprint};
 use crate::reload::ReloadMethod;
@@ -22,18 +24,10 @@ pub(crate) struct RenewalExecutor {
     pub stores: Rc<dyn CertificateStores>,
     /// The bundle that was fetched and is not installed yet.
     pub(crate) fetched: RefCell<Option<CertificateBundle>>,
-    /// The trust anchors to install next during a CA rotation; empty if there is nothing to install.
-    pub(crate) planned_anchors: RefCell<Vec<Certificate>>,
-    /// If an order wants trust anchors removed that the source no longer names: these trust anchors. Empty until the
-    /// next step of the CA rotation is planned.
-    pub(crate) forgotten_anchors: RefCell<Option<AnchorFingerprints>>,
-    pub(crate) trust_refresh: RefCell<Option<TrustRefresh>>,
     /// The bundle that was installed last.
     in_use: RefCell<Option<CertificateBundle>>,
     /// The leaf before that one.
     pub(crate) previous_leaf: Cell<Option<Fingerprint>>,
-    /// The last leaf that was verified on every channel.
-    pub(crate) verified_leaf: Cell<Option<Fingerprint>>,
     /// The bundle that the agent's own port presents, if it has this certificate.
     pub(crate) on_port: RefCell<Option<CertificateBundle>>,
     /// When the leaf was installed that is not verified yet.
@@ -42,13 +36,17 @@ pub(crate) struct RenewalExecutor {
     pub(crate) verify_duration: Cell<Option<Duration>>,
 }
 
-/// How far an order to refresh the trust anchors is.
-#[derive(Clone)]
-pub(crate) enum TrustRefresh {
-    Ordered,
-    /// A step of the CA rotation was planned with the present anchors.
-    Planned,
-    Failed(RenewalError),
+/// What a task returns to the state machine.
+pub(crate) struct TaskOutput {
+    pub result: TaskResult,
+    /// Only `CheckPeers` plans one.
+    pub truststore: Option<PlannedTruststore>,
+}
+
+impl From<TaskResult> for TaskOutput {
+    fn from(result: TaskResult) -> Self {
+        Self { result, truststore: None }
+    }
 }
 
 impl RenewalExecutor {
@@ -58,12 +56,8 @@ impl RenewalExecutor {
             context,
             stores,
             fetched: RefCell::default(),
-            planned_anchors: RefCell::default(),
-            forgotten_anchors: RefCell::default(),
-            trust_refresh: RefCell::default(),
             in_use: RefCell::new(in_use),
             previous_leaf: Cell::default(),
-            verified_leaf: Cell::default(),
             on_port: RefCell::default(),
             installed_at: Cell::default(),
             verify_duration: Cell::default(),
@@ -74,13 +68,16 @@ impl RenewalExecutor {
         &self.stores.profile().name
     }
 
-    pub(crate) async fn execute(&self, work: RenewalTask) -> TaskResult {
+    /// `state` is the state in which the task was started.
+    pub(crate) async fn execute(&self, work: RenewalTask, state: RenewalState) -> TaskOutput {
         let result = match work {
             RenewalTask::Fetch => self.fetch().await,
             RenewalTask::Preflight => self.preflight(),
-            RenewalTask::CheckPeers => self.plan_rotation_step().await.map(|step| step.task_result()),
-            RenewalTask::Install(StoreRole::Keystore) => self.install_leaf(),
-            RenewalTask::Install(StoreRole::Truststore) => self.install_anchors(),
+            RenewalTask::CheckPeers => {
+                return self.check_peers().await.unwrap_or_else(|error| TaskResult::Failed(error).into());
+            }
+            RenewalTask::Install(StoreRole::Keystore) => self.install_leaf(state.last_verified),
+            RenewalTask::Install(StoreRole::Truststore) => self.install_anchors(state.planned_truststore),
             RenewalTask::Reload(_) => self.reload().await,
             RenewalTask::Verify(_) => self.verify().await,
             RenewalTask::RollBack(part) => self.stores.roll_back(part).map(|()| TaskResult::RolledBack),
@@ -88,7 +85,7 @@ impl RenewalExecutor {
         if matches!((work, &result), (RenewalTask::Verify(StoreRole::Keystore), Ok(TaskResult::Verified))) {
             self.verify_duration.set(self.installed_at.take().map(|at| at.elapsed()));
         }
-        result.unwrap_or_else(TaskResult::Failed)
+        result.unwrap_or_else(TaskResult::Failed).into()
     }
 
     pub(crate) fn installed(&self) -> Result<CertificateBundle, RenewalError> {
@@ -140,10 +137,10 @@ impl RenewalExecutor {
         Ok(TaskResult::Passed)
     }
 
-    fn install_leaf(&self) -> Result<TaskResult, RenewalError> {
+    fn install_leaf(&self, last_verified: Option<LeafIdentity>) -> Result<TaskResult, RenewalError> {
         let installed = self.stores.installed().map(|bundle| bundle.leaf().fingerprint());
         // A leaf that was never verified is not worth a rollback.
-        let keep = installed.is_some() && installed == self.verified_leaf.get();
+        let keep = installed.is_some() && installed == last_verified.map(|leaf| leaf.fingerprint);
         let new = self.candidate()?;
         self.stores.install(StoreRole::Keystore, &new, keep)?;
         self.installed_at.set(Some(Instant::now()));
@@ -152,11 +149,9 @@ impl RenewalExecutor {
         Ok(TaskResult::Installed)
     }
 
-    fn install_anchors(&self) -> Result<TaskResult, RenewalError> {
-        if self.planned_anchors.borrow().is_empty() {
-            return Ok(TaskResult::NothingToInstall);
-        }
-        let new = self.installed()?.with_anchors(self.planned_anchors.borrow().iter().cloned());
+    fn install_anchors(&self, planned: PlannedTruststore) -> Result<TaskResult, RenewalError> {
+        let PlannedTruststore::Anchors(anchors) = planned else { return Ok(TaskResult::NothingToInstall) };
+        let new = self.installed()?.with_anchors(anchors);
         self.stores.install(StoreRole::Truststore, &new, true)?;
         self.in_use.replace(Some(new));
         Ok(TaskResult::Installed)

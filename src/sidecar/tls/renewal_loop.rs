@@ -3,6 +3,7 @@
 //!
 //! This file does I/O.
 
+use std::collections::VecDeque;
 use std::future::pending;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -22,7 +23,7 @@ use crate::sidecar::tls::open_orders::OpenOrders;
 use crate::sidecar::tls::peer_ca_watch::PeerCaWatch;
 use crate::sidecar::tls::publish_renewal;
 use crate::sidecar::tls::publish_renewal::RenewalErrorLog;
-use crate::sidecar::tls::renewal_executor::{RenewalExecutor, renewal_leaf};
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput, renewal_leaf};
 use crate::sidecar::tls::revocation_watch::RevocationWatch;
 use crate::sidecar::tls::rotation_planner::RotationPlanner;
 use crate::sidecar::tls::step_log::log_step;
@@ -33,8 +34,13 @@ pub(crate) trait RenewalEnvironment {
         SystemTime::now()
     }
 
-    fn execute(&self, executor: &RenewalExecutor, work: RenewalTask) -> impl Future<Output = TaskResult> {
-        executor.execute(work)
+    fn execute(
+        &self,
+        executor: &RenewalExecutor,
+        work: RenewalTask,
+        state: RenewalState,
+    ) -> impl Future<Output = TaskOutput> {
+        executor.execute(work, state)
     }
 }
 
@@ -51,8 +57,10 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
 struct RenewalLoop<'a> {
     executor: &'a RenewalExecutor,
     policy: RenewalPolicy,
-    /// It ends with the event `TaskEnded`. If no task runs, it never ends.
-    task: Pin<Box<dyn Future<Output = RenewalEvent> + 'a>>,
+    /// It ends with its number and its output. If no task runs, it never ends.
+    task: Pin<Box<dyn Future<Output = (u64, TaskOutput)> + 'a>>,
+    /// A plan or a task can have several events. No other event comes between them.
+    events: VecDeque<RenewalEvent>,
     orders: mpsc::Receiver<CertificateOrder>,
     open_orders: OpenOrders,
     files: FileWatch,
@@ -60,8 +68,6 @@ struct RenewalLoop<'a> {
     revocation: RevocationWatch,
     peer_cas: PeerCaWatch,
     failures: RenewalErrorLog,
-    /// Stores that others write may have changed while no agent was running.
-    must_check_source: bool,
 }
 
 /// Renews one certificate. Never returns.
@@ -89,11 +95,13 @@ pub(crate) async fn run(
 impl<'a> RenewalLoop<'a> {
     fn new(executor: &'a RenewalExecutor, orders: mpsc::Receiver<CertificateOrder>) -> Self {
         let policy = policy(executor);
+        // Stores that others write may have changed while no agent was running.
+        let first_event = (policy.issuance == LeafIssuance::External).then_some(RenewalEvent::SourceChanged);
         Self {
             executor,
-            must_check_source: policy.issuance == LeafIssuance::External,
             policy,
             task: Box::pin(pending()),
+            events: VecDeque::from_iter(first_event),
             orders,
             open_orders: OpenOrders::default(),
             files: FileWatch::new(executor.stores.source_files()),
@@ -115,11 +123,10 @@ impl<'a> RenewalLoop<'a> {
         let (state, action) = certificates::step_renewal(&self.policy, state, event.clone(), now);
         log_step(self.executor.name(), &event, [earlier_task, state.running().map(|(_, task)| task)], action);
 
-        // The state has only fingerprints. The executor has the keys, and drops one that will not be installed.
+        // The executor has the keys, and drops one that will not be installed.
         if !state.has_fetched_leaf() {
             self.executor.fetched.replace(None);
         }
-        self.executor.verified_leaf.set(state.last_verified.map(|leaf| leaf.fingerprint));
 
         let just_ended = if state.last_renewal == earlier_renewal { None } else { state.last_renewal.as_ref() };
         publish_renewal::publish(self.executor, &self.policy, &state, just_ended, &mut self.failures);
@@ -131,8 +138,8 @@ impl<'a> RenewalLoop<'a> {
     fn start(&mut self, action: RenewalAction, state: &RenewalState, world: &'a impl RenewalEnvironment) -> Duration {
         let wait = match action {
             RenewalAction::Run { number, task, time_limit } => {
-                let result = world.execute(self.executor, task);
-                self.task = Box::pin(async move { RenewalEvent::TaskEnded(number, result.await) });
+                let output = world.execute(self.executor, task, state.clone());
+                self.task = Box::pin(async move { (number, output.await) });
                 time_limit
             }
             RenewalAction::Wait { until } => until.duration_since(world.now()).unwrap_or_default(),
@@ -144,30 +151,37 @@ impl<'a> RenewalLoop<'a> {
         wait.min(CLOCK_CHECK_INTERVAL)
     }
 
-    /// All triggers of the state machine. A certificate that has become due is found at a `Tick`.
     async fn next_event(&mut self, state: &RenewalState, longest_wait: Duration) -> RenewalEvent {
-        if std::mem::take(&mut self.must_check_source) {
-            return RenewalEvent::SourceChanged;
+        if self.events.is_empty() {
+            self.events = self.wait_for_events(state, longest_wait).await.into();
         }
+        self.events.pop_front().unwrap_or(RenewalEvent::Tick)
+    }
 
+    /// All triggers of the state machine. A certificate that has become due is found at a `Tick`.
+    async fn wait_for_events(&mut self, state: &RenewalState, longest_wait: Duration) -> Vec<RenewalEvent> {
         tokio::select! {
-            ended = &mut self.task => {
-                self.task = Box::pin(pending());
-                if matches!(ended, RenewalEvent::TaskEnded(_, TaskResult::Verified)) {
-                    self.trust.plan_now();
-                }
-                ended
-            }
-            () = sleep(longest_wait) => RenewalEvent::Tick,
-            () = self.files.wait_for_change() => self.after_changed_files(),
+            (number, output) = &mut self.task => self.after_task(number, output),
+            () = sleep(longest_wait) => vec![RenewalEvent::Tick],
+            () = self.files.wait_for_change() => vec![self.after_changed_files()],
             Some(order) = self.orders.recv() => {
                 self.trust.plan_now();
-                self.open_orders.accept(self.executor, order)
+                vec![self.open_orders.accept(self.executor, order)]
             }
-            () = self.revocation.wait_until_revoked(state.installed) => RenewalEvent::Ordered,
-            () = self.peer_cas.wait_until_due(self.executor.name()) => RenewalEvent::PeerHasOtherCa,
-            trust_event = self.trust.next_event(self.executor) => trust_event,
+            () = self.revocation.wait_until_revoked(state.installed) => vec![RenewalEvent::Ordered],
+            () = self.peer_cas.wait_until_due(self.executor.name()) => vec![RenewalEvent::PeerHasOtherCa],
+            events = self.trust.next_events(self.executor, state) => events,
         }
+    }
+
+    fn after_task(&mut self, number: u64, output: TaskOutput) -> Vec<RenewalEvent> {
+        self.task = Box::pin(pending());
+        if output.result == TaskResult::Verified {
+            self.trust.plan_now();
+        }
+        let mut events = Vec::from_iter(output.truststore.map(RenewalEvent::TruststorePlanned));
+        events.push(RenewalEvent::TaskEnded(number, output.result));
+        events
     }
 
     fn after_changed_files(&mut self) -> RenewalEvent {
@@ -208,7 +222,6 @@ fn initial_state(executor: &RenewalExecutor) -> RenewalState {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
-    use std::collections::VecDeque;
     use std::sync::{Arc, mpsc as threads};
 
     use tokio::sync::watch;
@@ -246,15 +259,16 @@ mod tests {
             now() + self.started_at.elapsed()
         }
 
-        async fn execute(&self, executor: &RenewalExecutor, work: RenewalTask) -> TaskResult {
+        async fn execute(&self, executor: &RenewalExecutor, work: RenewalTask, state: RenewalState) -> TaskOutput {
             let next = match work {
                 RenewalTask::Verify(_) => self.verifications.borrow_mut().pop_front(),
                 _ => None,
             };
             match next {
-                None | Some(FakeVerification::InstalledLeaf) => executor.execute(work).await,
+                None | Some(FakeVerification::InstalledLeaf) => executor.execute(work, state).await,
                 Some(FakeVerification::Broken) => {
                     TaskResult::Broken(RenewalError::new(Reason::NewLeafHandshakeFailed, "no client can connect"))
+                        .into()
                 }
                 Some(FakeVerification::Hangs) => pending().await,
             }

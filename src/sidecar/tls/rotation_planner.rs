@@ -1,5 +1,5 @@
 //! A CA rotation for one certificate of one node: observes the installed trust anchors, the source and the peers,
-//! and plans the next step.
+//! and plans the next step. The plan goes to the state machine of the renewal as events, and nothing is installed here.
 //!
 //! This file does I/O.
 
@@ -12,7 +12,7 @@ use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::certificates::{
     AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, CertificateBundle, PeerTrustReport,
-    RenewalError, RenewalEvent,
+    PlannedTruststore, RefreshOrderState, RemovalOrderState, RenewalError, RenewalEvent, RenewalState,
 };
 use crate::cluster::{Cluster, ClusterNode, host_port};
 use crate::health::PeerCertificate;
@@ -21,7 +21,7 @@ use crate::node::peer_tls_client;
 use crate::pki::{Certificate, TlsClient};
 use crate::program::run_concurrently;
 use crate::reload::PeerProbe;
-use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TrustRefresh, read_source};
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput, read_source};
 use crate::{agent_api, certificates, reload};
 
 /// How often peers are observed while a CA rotation is in progress.
@@ -43,6 +43,12 @@ pub(crate) struct RotationPlanner {
     leaf_request_at: Instant,
 }
 
+/// What a step is planned from.
+struct ObservedStores {
+    installed: CertificateBundle,
+    source: Vec<Certificate>,
+}
+
 impl RotationPlanner {
     pub(crate) fn start() -> Self {
         Self { next_at: Instant::now(), leaf_request_at: Instant::now() }
@@ -53,58 +59,108 @@ impl RotationPlanner {
         self.next_at = Instant::now();
     }
 
-    /// Waits until there is something to do, and returns the event for the state machine of the renewal.
-    pub(crate) async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
+    /// Waits until a plan has events for the state machine. The loop cancels this at every other event, so `state` is
+    /// always the current one.
+    pub(crate) async fn next_events(&mut self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
         loop {
             sleep_until(self.next_at).await;
-            let had_order = executor.has_removal_order();
-            let planned = executor.refresh_and_plan().await;
-            self.next_at = Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(&executor.context));
-            match planned {
-                Ok(CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_)) => {
-                    return RenewalEvent::TruststoreDue;
-                }
-                Ok(CaRotationStep::FetchLeaf) if self.leaf_request_at <= Instant::now() => {
-                    self.leaf_request_at = Instant::now() + LEAF_REQUEST_INTERVAL;
-                    return RenewalEvent::SourceChanged;
-                }
-                Ok(CaRotationStep::Settled) => self.next_at = Instant::now() + IDLE_INTERVAL,
-                // An error of the source is reported by the fetch.
-                Ok(CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_)) | Err(_) => {}
+            let events = self.plan(executor, state).await;
+            if !events.is_empty() {
+                return events;
             }
-            if had_order && !executor.has_removal_order() || executor.trust_refresh.borrow().is_some() {
-                return RenewalEvent::Tick;
+        }
+    }
+
+    async fn plan(&mut self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
+        let must_refresh = state.refresh_order == RefreshOrderState::Given;
+        let observed = if must_refresh { executor.refresh_stores().await } else { executor.observe_stores().await };
+
+        let mut events = Vec::new();
+        let step = match observed {
+            Ok(Some(stores)) => {
+                let old_cas = certificates::old_cas(stores.installed.anchors(), &stores.source);
+                if state.removal_order == RemovalOrderState::Given && !old_cas.is_empty() {
+                    // The order gets its CAs at once, because the source may change again while peers are observed.
+                    return vec![RenewalEvent::OldCasFound(old_cas)];
+                }
+                let order = state.removal_order.narrowed(&old_cas);
+                if order != state.removal_order {
+                    events.push(RenewalEvent::OldCasFound(old_cas));
+                }
+
+                let step = executor.plan_rotation_step(&stores, order.forgotten_anchors()).await;
+                let truststore = step.as_ref().ok().map(|step| stores.truststore_after(step));
+                let changed = truststore.filter(|truststore| *truststore != state.planned_truststore);
+                events.extend(changed.map(RenewalEvent::TruststorePlanned));
+                step
             }
+            Ok(None) => Ok(CaRotationStep::Settled),
+            Err(error) => Err(error),
+        };
+
+        events.extend(self.schedule(&executor.context, step.as_ref().ok()));
+        if must_refresh {
+            events.push(RenewalEvent::Refreshed(step.map(|_| ())));
+        }
+        events
+    }
+
+    /// Sets the time of the next plan, and returns the event that starts the `step`.
+    fn schedule(&mut self, context: &SidecarContext, step: Option<&CaRotationStep>) -> Option<RenewalEvent> {
+        self.next_at = Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(context));
+        // An error of the source is reported by the fetch.
+        match step? {
+            CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_) => Some(RenewalEvent::TruststoreDue),
+            CaRotationStep::FetchLeaf if self.leaf_request_at <= Instant::now() => {
+                self.leaf_request_at = Instant::now() + LEAF_REQUEST_INTERVAL;
+                Some(RenewalEvent::SourceChanged)
+            }
+            CaRotationStep::Settled => {
+                self.next_at = Instant::now() + IDLE_INTERVAL;
+                None
+            }
+            CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_) => None,
         }
     }
 }
 
+impl ObservedStores {
+    fn truststore_after(&self, step: &CaRotationStep) -> PlannedTruststore {
+        step.truststore(self.installed.anchors(), &self.source)
+    }
+}
+
 impl RenewalExecutor {
-    fn has_removal_order(&self) -> bool {
-        self.forgotten_anchors.borrow().is_some()
-    }
-
-    async fn refresh_and_plan(&self) -> Result<CaRotationStep, RenewalError> {
-        if !matches!(*self.trust_refresh.borrow(), Some(TrustRefresh::Ordered)) {
-            return self.plan_rotation_step().await;
-        }
-        let planned = async {
-            read_source(self.stores.refresh_anchors_task()?).await?;
-            self.plan_rotation_step().await
+    /// The task `CheckPeers`. It needs no order, because no CA is removed while a fetched leaf waits.
+    pub(crate) async fn check_peers(&self) -> Result<TaskOutput, RenewalError> {
+        let Some(stores) = self.observe_stores().await? else {
+            return Ok(CaRotationStep::Settled.task_result().into());
         };
-        let planned = planned.await;
-        self.trust_refresh
-            .replace(Some(planned.as_ref().err().cloned().map_or(TrustRefresh::Planned, TrustRefresh::Failed)));
-        planned
+        let step = self.plan_rotation_step(&stores, AnchorFingerprints::new()).await?;
+        Ok(TaskOutput { result: step.task_result(), truststore: Some(stores.truststore_after(&step)) })
     }
 
-    /// Plans the next step, publishes it, and stores the trust anchors that it needs.
-    pub(crate) async fn plan_rotation_step(&self) -> Result<CaRotationStep, RenewalError> {
-        let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(CaRotationStep::Settled) };
-        let Some(source) = read_source(task).await? else { return Ok(CaRotationStep::Settled) };
+    /// Like [`Self::observe_stores`], but without cached trust anchors.
+    async fn refresh_stores(&self) -> Result<Option<ObservedStores>, RenewalError> {
+        read_source(self.stores.refresh_anchors_task()?).await?;
+        self.observe_stores().await
+    }
+
+    /// `None` if nothing can be planned: the node is attached, or the source's anchors or the stores are unknown.
+    async fn observe_stores(&self) -> Result<Option<ObservedStores>, RenewalError> {
+        let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(None) };
+        let Some(source) = read_source(task).await? else { return Ok(None) };
+        Ok(self.stores.installed().map(|installed| ObservedStores { installed, source }))
+    }
+
+    /// Plans the next step, and publishes its stage.
+    async fn plan_rotation_step(
+        &self,
+        ObservedStores { installed, source }: &ObservedStores,
+        forgotten_anchors: AnchorFingerprints,
+    ) -> Result<CaRotationStep, RenewalError> {
         let now = SystemTime::now();
-        let Some(installed) = self.stores.installed() else { return Ok(CaRotationStep::Settled) };
-        let combined = installed.with_anchors(installed.anchors().iter().chain(&source).cloned());
+        let combined = installed.with_anchors(installed.anchors().iter().chain(source).cloned());
         let issuers = |bundle: &CertificateBundle| {
             // The source may have had another CA when a leaf was fetched.
             let anchors = combined.anchors().iter().chain(bundle.anchors());
@@ -114,11 +170,11 @@ impl RenewalExecutor {
             reload: self.context.reload,
             installed_anchors: installed.anchors().iter().map(|one| (one.fingerprint(), one.not_after())).collect(),
             source_anchors: source.iter().map(Certificate::fingerprint).collect(),
-            installed_leaf: installed.leaf().validity().is_valid_at(now).then(|| issuers(&installed)),
+            installed_leaf: installed.leaf().validity().is_valid_at(now).then(|| issuers(installed)),
             fetched_leaf: self.fetched.borrow().as_ref().map(issuers),
             peers: Vec::new(),
             verifies_clients: self.context.verifies_external_clients(&self.stores.profile().listeners),
-            forgotten_anchors: self.anchors_to_remove(&source, &installed),
+            forgotten_anchors,
         };
         // No client needs an earlier certificate of a CA that stays.
         let renewed = installed.anchors().iter().filter(|old| source.iter().any(|kept| kept.is_same_ca(old)));
@@ -133,17 +189,6 @@ impl RenewalExecutor {
             (situation.peers, failed_query) = self.observe_peers(&combined).await?;
             planned = certificates::next_rotation_step(&situation, now);
         }
-        let is_planned = |one: &&Certificate| match &planned {
-            CaRotationStep::InstallTrust(all) => all.contains(&one.fingerprint()),
-            CaRotationStep::RemoveAnchors(old) => {
-                installed.anchors().contains(one) && !old.contains(&one.fingerprint())
-            }
-            CaRotationStep::Settled
-            | CaRotationStep::FetchLeaf
-            | CaRotationStep::InstallLeaf
-            | CaRotationStep::Wait(_) => false,
-        };
-        self.planned_anchors.replace(combined.anchors().iter().filter(is_planned).cloned().collect());
         // A regular renewal is no CA rotation, and must not hide the stage of one that is in progress.
         if !(is_regular && planned == CaRotationStep::InstallLeaf) {
             self.publish_stage(&planned, failed_query.as_deref(), now);
@@ -207,18 +252,6 @@ impl RenewalExecutor {
         });
         let (peers, failures): (Vec<_>, Vec<_>) = run_concurrently(nodes.len(), observations).await.into_iter().unzip();
         Ok((peers, failures.into_iter().flatten().next()))
-    }
-
-    /// The trust anchors that an order removes: those that the source did not name when the order was given. The
-    /// order does not apply to CAs that are replaced later, which clients may still use.
-    fn anchors_to_remove(&self, source: &[Certificate], installed: &CertificateBundle) -> AnchorFingerprints {
-        let mut ordered = self.forgotten_anchors.borrow_mut();
-        let Some(forgotten) = &*ordered else { return AnchorFingerprints::new() };
-        let unwanted = installed.anchors().iter().filter(|one| !source.contains(one));
-        let unwanted: AnchorFingerprints = unwanted.map(Certificate::fingerprint).collect();
-        let remaining = if forgotten.is_empty() { unwanted } else { forgotten & &unwanted };
-        *ordered = Some(remaining.clone()).filter(|remaining| !remaining.is_empty());
-        remaining
     }
 
     /// Publishes the stage, logs a new one, and publishes a condition if a wait takes too long.
@@ -304,7 +337,16 @@ mod tests {
     use crate::agent::testing::{MemoryStores, lasting_ca, memory_stores};
     use crate::agent::{CertificateStores, SnapshotPublisher, testing};
     use crate::health::testing::full_snapshot;
-    use crate::pki::testing::{TestCertificate, days, leaf_params, now, root};
+    use crate::pki::testing::{TestCertificate, days, leaf_params, now};
+
+    struct PlannerWithoutOrders(RotationPlanner);
+
+    impl PlannerWithoutOrders {
+        async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
+            let [event] = self.0.next_events(executor, &RenewalState::default()).await.try_into().unwrap();
+            event
+        }
+    }
 
     fn executor(stores: &Rc<MemoryStores>) -> RenewalExecutor {
         let (publisher, _) = SnapshotPublisher::new(full_snapshot());
@@ -330,32 +372,18 @@ mod tests {
             stores.installed.replace(lasting_bundle(&old, &[&old, &new]));
             stores.source_anchors.replace(Some(vec![new.certificate.clone()]));
             let executor = executor(&stores);
-            let mut planner = RotationPlanner::start();
+            let mut planner = PlannerWithoutOrders(RotationPlanner::start());
             assert_eq!(planner.next_event(&executor).await, RenewalEvent::SourceChanged);
             assert!(timeout(Duration::from_secs(60), planner.next_event(&executor)).await.is_err());
             advance(LEAF_REQUEST_INTERVAL).await;
             assert_eq!(planner.next_event(&executor).await, RenewalEvent::SourceChanged);
             // The source had yet another CA when this leaf was fetched.
             executor.fetched.replace(Some(lasting_bundle(&other, &[&other])));
-            assert_eq!(executor.plan_rotation_step().await, Ok(CaRotationStep::FetchLeaf));
+            let observed = executor.observe_stores().await.unwrap().unwrap();
+            assert_eq!(
+                executor.plan_rotation_step(&observed, AnchorFingerprints::new()).await,
+                Ok(CaRotationStep::FetchLeaf)
+            );
         });
-    }
-
-    #[test]
-    fn order_to_forget_a_ca_does_not_apply_to_the_next_one() {
-        let executor = executor(&memory_stores([]));
-        let installed = executor.installed().unwrap();
-        let [a, b, c] = ["a", "b", "c"].map(|name| root(name).certificate);
-        let removed = |source: &Certificate, anchors: &[&Certificate]| {
-            let installed = installed.with_anchors(anchors.iter().copied().cloned());
-            executor.anchors_to_remove(std::slice::from_ref(source), &installed)
-        };
-        assert_eq!(removed(&b, &[&a, &b]), AnchorFingerprints::new());
-        executor.forgotten_anchors.replace(Some(AnchorFingerprints::new()));
-        assert_eq!(removed(&b, &[&a, &b]), [a.fingerprint()].into());
-        // The source changes its CA again before the first one is removed.
-        assert_eq!(removed(&c, &[&a, &b, &c]), [a.fingerprint()].into());
-        assert_eq!(removed(&c, &[&b, &c]), AnchorFingerprints::new());
-        assert!(executor.forgotten_anchors.borrow().is_none());
     }
 }

@@ -1,9 +1,9 @@
-//! Logs each step of a renewal, at the level `debug`. The state machine has fingerprints, and no key.
+//! Logs each step of a renewal, at the level `debug`. The state machine has no key.
 //!
 //! This file does I/O.
 
 use crate::base::reporting::rfc3339;
-use crate::certificates::{RenewalAction, RenewalEvent, RenewalTask, TaskResult};
+use crate::certificates::{PlannedTruststore, RenewalAction, RenewalEvent, RenewalTask, TaskResult};
 
 /// `before` and `after` are the tasks that run before and after the `event`.
 pub(super) fn log_step(
@@ -23,6 +23,10 @@ pub(super) fn log_step(
 }
 
 fn describe_event(event: &RenewalEvent) -> String {
+    // A truststore can have hundreds of certificates.
+    if let RenewalEvent::TruststorePlanned(PlannedTruststore::Anchors(anchors)) = event {
+        return format!("TruststorePlanned({} anchors)", anchors.len());
+    }
     let RenewalEvent::TaskEnded(_, result) = event else { return format!("{event:?}") };
     match result {
         TaskResult::Fetched { leaf, content } => format!("Fetched {} ({content:?})", leaf.fingerprint.short()),

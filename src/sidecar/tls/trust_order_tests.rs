@@ -20,13 +20,13 @@ use crate::agent::{CertificateOrder, CertificateStores, OrderProgress, SidecarCo
 use crate::agent_api::OrderKind;
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::certificates::{CertificateBundle, RenewalError, RenewalTask, StoreRole, TaskResult};
+use crate::certificates::{CertificateBundle, RenewalError, RenewalState, RenewalTask, StoreRole, TaskResult};
 use crate::health::testing::full_snapshot;
 use crate::health::{CertificateSnapshot, OrderState, RenewalPhase, Snapshot};
 use crate::pki::Certificate;
 use crate::pki::testing::{leaf_params, now};
 use crate::reload::{NodeChannels, NodeProperties};
-use crate::sidecar::tls::renewal_executor::RenewalExecutor;
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput};
 use crate::sidecar::tls::renewal_loop;
 use crate::sidecar::tls::renewal_loop::RenewalEnvironment;
 
@@ -64,19 +64,19 @@ impl RenewalEnvironment for Rc<SlowKafka> {
         now() + self.started_at.elapsed()
     }
 
-    async fn execute(&self, executor: &RenewalExecutor, work: RenewalTask) -> TaskResult {
+    async fn execute(&self, executor: &RenewalExecutor, work: RenewalTask, state: RenewalState) -> TaskOutput {
         let is_verification = matches!(work, RenewalTask::Verify(_));
         if is_verification {
             sleep(LOAD_TIME).await;
         }
         if let Some((_, result)) = self.faults.borrow_mut().pop_front_if(|(task, _)| *task == work) {
-            return result;
+            return result.into();
         }
         if is_verification {
             self.loaded.borrow_mut().push(ca_names(&self.stores));
-            return TaskResult::Verified;
+            return TaskResult::Verified.into();
         }
-        executor.execute(work).await
+        executor.execute(work, state).await
     }
 }
 

@@ -1,13 +1,14 @@
 //! One agent: the product's renewal, CA rotation and metrics, with a Kafka that loads each store at once.
 
+use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};
 
 use kraftlet::base::Reason;
 use kraftlet::base::reporting::{BoundedText, HealthCondition};
 use kraftlet::certificates::{
     AnchorFingerprints, CaLocation, CaRotationObservation, CaRotationPeer, CaRotationStep, FetchedContent,
-    LeafIdentity, LeafIssuance, NodeJitter, PeerTrustReport, RenewalAction, RenewalError, RenewalEvent, RenewalPolicy,
-    RenewalSchedule, RenewalState, RenewalTask, RollbackSupport, StoreRole, TaskResult,
+    LeafIdentity, LeafIssuance, NodeJitter, PeerTrustReport, PlannedTruststore, RenewalAction, RenewalError,
+    RenewalEvent, RenewalPolicy, RenewalSchedule, RenewalState, RenewalTask, RollbackSupport, StoreRole, TaskResult,
 };
 use kraftlet::cluster::ReloadSetting;
 use kraftlet::health::{AnchorSnapshot, CertificateSnapshot, InstalledLeaf, Snapshot};
@@ -65,15 +66,21 @@ impl SimulatedAgent {
         if let Some(anchors) = world.source_anchors {
             self.known_anchors = anchors.to_vec();
         }
-        let event = match self.rotation_step(world, now) {
+        let step = self.rotation_step(world, now);
+        let mut events = VecDeque::new();
+        if self.truststore_after(&step) != self.state.planned_truststore {
+            events.push_back(RenewalEvent::TruststorePlanned(self.truststore_after(&step)));
+        }
+        let event = match step {
             _ if has_new_files => RenewalEvent::SourceChanged,
             CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_) => RenewalEvent::TruststoreDue,
             CaRotationStep::FetchLeaf => RenewalEvent::SourceChanged,
             CaRotationStep::Settled | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_) => RenewalEvent::Tick,
         };
-        now = self.handle(event, world, now);
+        events.push_back(event);
+        now = self.handle(events, world, now);
         while now < day(number + 1) {
-            now = self.handle(RenewalEvent::Tick, world, now);
+            now = self.handle([RenewalEvent::Tick], world, now);
         }
     }
 
@@ -83,7 +90,7 @@ impl SimulatedAgent {
     }
 
     pub(super) fn ask_source(&mut self, world: &mut AgentSurroundings<'_>, now: SystemTime) {
-        self.handle(RenewalEvent::PeerHasOtherCa, world, now);
+        self.handle([RenewalEvent::PeerHasOtherCa], world, now);
     }
 
     pub(super) fn as_peer(&self) -> CaRotationPeer {
@@ -114,17 +121,29 @@ impl SimulatedAgent {
     }
 
     /// Returns the time of the next tick.
-    fn handle(&mut self, mut event: RenewalEvent, world: &mut AgentSurroundings<'_>, now: SystemTime) -> SystemTime {
-        loop {
+    fn handle(
+        &mut self,
+        events: impl Into<VecDeque<RenewalEvent>>,
+        world: &mut AgentSurroundings<'_>,
+        now: SystemTime,
+    ) -> SystemTime {
+        let mut events = events.into();
+        let mut next_at = now + TICK;
+        while let Some(event) = events.pop_front() {
             let (state, action) = certificates::step_renewal(&self.policy, self.state.clone(), event, now);
             self.state = state;
             match action {
-                RenewalAction::Wait { until } => return until.max(now + TICK),
+                RenewalAction::Wait { until } => next_at = until.max(now + TICK),
                 RenewalAction::Run { number, task, .. } => {
-                    event = RenewalEvent::TaskEnded(number, self.execute(task, world, now))
+                    if task == RenewalTask::CheckPeers {
+                        let truststore = self.truststore_after(&self.rotation_step(world, now));
+                        events.push_back(RenewalEvent::TruststorePlanned(truststore));
+                    }
+                    events.push_back(RenewalEvent::TaskEnded(number, self.execute(task, world, now)));
                 }
             }
         }
+        next_at
     }
 
     fn execute(&mut self, task: RenewalTask, world: &mut AgentSurroundings<'_>, now: SystemTime) -> TaskResult {
@@ -137,10 +156,9 @@ impl SimulatedAgent {
             RenewalTask::Verify(_) => return TaskResult::Verified,
             RenewalTask::RollBack(_) => unreachable!("no handshake fails"),
             RenewalTask::Install(StoreRole::Keystore) => self.installed = self.fetched.take().unwrap(),
-            RenewalTask::Install(StoreRole::Truststore) => match self.rotation_step(world, now) {
-                CaRotationStep::InstallTrust(_) => anchors.extend_from_slice(&self.known_anchors),
-                CaRotationStep::RemoveAnchors(old) => anchors.retain(|anchor| !old.contains(&anchor.fingerprint())),
-                _ => return TaskResult::NothingToInstall,
+            RenewalTask::Install(StoreRole::Truststore) => match &self.state.planned_truststore {
+                PlannedTruststore::Anchors(planned) => anchors.clone_from(planned),
+                PlannedTruststore::Unchanged => return TaskResult::NothingToInstall,
             },
         }
         self.installed.bundle = self.installed.bundle.with_anchors(anchors);
@@ -158,6 +176,10 @@ impl SimulatedAgent {
         }
         self.fetched = Some(fetched);
         TaskResult::Fetched { leaf, content: FetchedContent::New }
+    }
+
+    fn truststore_after(&self, step: &CaRotationStep) -> PlannedTruststore {
+        step.truststore(self.installed.bundle.anchors(), &self.known_anchors)
     }
 
     fn rotation_step(&self, world: &AgentSurroundings<'_>, now: SystemTime) -> CaRotationStep {
