@@ -4,7 +4,8 @@
 //! reloads,
 //! one step at a time. Between two steps of an agent, there may be steps of the others, crashes, lost and old
 //! responses,
-//! restarts of Kafka, and the change of the CA, which reaches the source of each node at another time.
+//! restarts of Kafka, and the change of the CA, which reaches the source of each node at another time. Where nodes verify
+//! clients, there are also orders to forget the old CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -13,7 +14,7 @@ use kraftlet::base::Reason;
 use kraftlet::certificates;
 use kraftlet::certificates::{
     AnchorFingerprints, CaRotationCondition, CaRotationObservation, CaRotationPeer, CaRotationStage, CaRotationStep,
-    PeerTrustReport,
+    PeerTrustReport, RemovalOrderState,
 };
 use kraftlet::cluster::ReloadSetting;
 use kraftlet::pki::Fingerprint;
@@ -66,6 +67,9 @@ struct RotatingNode {
     source: SimulatedCa,
     fetched: Option<SimulatedCa>,
     last_decision: Option<CaRotationStep>,
+    removal_order: RemovalOrderState,
+    /// The CAs that were old on this node when it got its last order. Only the test keeps them.
+    given_up: SimulatedCas,
 }
 
 /// Printed if the test fails.
@@ -73,6 +77,7 @@ struct RotatingNode {
 enum RotationEvent {
     Decided(CaRotationStep),
     RolledBack,
+    RemovalOrdered,
     AgentKilled,
     KafkaStopped,
     KafkaStarted,
@@ -85,6 +90,8 @@ struct RotationSimulation {
     log: Vec<(usize, RotationEvent)>,
     /// A new pod has only the new CA, so handshakes fail for a while.
     is_healing: bool,
+    /// Then only an order removes a CA.
+    verifies_clients: bool,
     /// For a negative control.
     omitted: Option<HealingRule>,
 }
@@ -142,6 +149,8 @@ impl RotatingNode {
             source: ca,
             fetched: None,
             last_decision: None,
+            removal_order: RemovalOrderState::None,
+            given_up: SimulatedCas::new(),
         }
     }
 
@@ -149,6 +158,10 @@ impl RotatingNode {
     fn issuers(&self, leaf: SimulatedCa) -> AnchorFingerprints {
         let known = self.disk.trust.iter().copied().chain([self.source]);
         known.filter(|anchor| anchor.signs_for(leaf)).map(SimulatedCa::fingerprint).collect()
+    }
+
+    fn old_cas(&self) -> SimulatedCas {
+        &self.disk.trust - &[self.source].into()
     }
 
     fn report(&self) -> Option<PeerTrustReport> {
@@ -175,6 +188,7 @@ impl RotationSimulation {
             random: SeededRandom::new(seed, size as u64),
             log: Vec::new(),
             is_healing: false,
+            verifies_clients: false,
             omitted: None,
         }
     }
@@ -189,6 +203,18 @@ impl RotationSimulation {
             && let Some((a, b)) = self.failing_handshake()
         {
             panic!("node {a} cannot talk to node {b}\n{}", self.describe());
+        }
+    }
+
+    /// Checks that each truststore has the anchor of every leaf that a node has on its disk, or could roll back to. That
+    /// includes the nodes whose Kafka is down.
+    fn check_anchors(&self) {
+        for (a, node) in self.nodes.iter().enumerate() {
+            for (b, peer) in self.nodes.iter().enumerate() {
+                let is_trusted =
+                    peer.rollback_leaf.into_iter().chain([peer.disk.leaf]).all(|leaf| node.disk.trusts(leaf));
+                assert!(is_trusted || self.is_healing, "node {a} lacks an anchor for node {b}\n{}", self.describe());
+            }
         }
     }
 
@@ -242,6 +268,7 @@ impl RotationSimulation {
                 self.decide(node, peers);
             }
         }
+        self.check_anchors();
         self.check_handshakes();
     }
 
@@ -290,6 +317,7 @@ impl RotationSimulation {
 
     fn decide(&mut self, node: usize, peers: Vec<CaRotationPeer>) {
         let one = &mut self.nodes[node];
+        one.removal_order = one.removal_order.narrowed(&anchors(&one.old_cas()));
         let situation = CaRotationObservation {
             reload: self.reload,
             installed_anchors: one.disk.trust.iter().map(|ca| (ca.fingerprint(), end_of_time())).collect(),
@@ -297,8 +325,8 @@ impl RotationSimulation {
             installed_leaf: Some(one.issuers(one.disk.leaf)),
             fetched_leaf: one.fetched.map(|leaf| one.issuers(leaf)),
             peers,
-            verifies_clients: false,
-            forgotten_anchors: AnchorFingerprints::new(),
+            verifies_clients: self.verifies_clients,
+            forgotten_anchors: one.removal_order.forgotten_anchors(),
         };
         let next = certificates::next_rotation_step(&situation, SystemTime::UNIX_EPOCH);
         match &next {
@@ -311,6 +339,7 @@ impl RotationSimulation {
             }
             CaRotationStep::RemoveAnchors(old) => {
                 let old = cas(old);
+                assert!(!self.verifies_clients || old.is_subset(&one.given_up), "no order covers {old:?}: {one:?}");
                 one.disk.trust.retain(|ca| !old.contains(ca));
             }
         }
@@ -326,11 +355,22 @@ impl RotationSimulation {
         }
     }
 
+    /// A person orders `forget-old-trust`, and the agent reads its source.
+    fn order_removal(&mut self, node: usize) {
+        let one = &mut self.nodes[node];
+        if one.agent.is_some() {
+            one.removal_order = RemovalOrderState::Given.narrowed(&anchors(&one.old_cas()));
+            one.given_up = one.old_cas();
+            self.log.push((node, RotationEvent::RemovalOrdered));
+        }
+    }
+
     /// The agent is killed and restarts. Only the disk is kept.
     fn kill_agent(&mut self, node: usize) {
         let one = &mut self.nodes[node];
         one.agent = None;
         one.fetched = None;
+        one.removal_order = RemovalOrderState::None;
         self.log.push((node, RotationEvent::AgentKilled));
     }
 
@@ -407,6 +447,9 @@ impl RotationSimulation {
                 return;
             }
             let node = self.random_node();
+            if self.verifies_clients && self.nodes[node].removal_order == RemovalOrderState::None {
+                self.order_removal(node);
+            }
             self.step_agent(node);
             self.restart_named();
         }
@@ -458,6 +501,23 @@ fn ca_rotation_can_be_replaced_or_reverted_midway() {
             world.run_to_end(last);
         });
     }
+}
+
+#[test]
+fn orders_remove_only_their_cas_and_none_that_a_peer_needs() {
+    simulate(|world| {
+        world.verifies_clients = true;
+        for target in [SimulatedCa::New, SimulatedCa::Newest] {
+            for _ in 0..600 {
+                world.random_step(target);
+                if world.random.happens_per_mille(20) {
+                    let node = world.random_node();
+                    world.order_removal(node);
+                }
+            }
+        }
+        world.run_to_end(SimulatedCa::Newest);
+    });
 }
 
 #[test]

@@ -22,6 +22,8 @@ pub(super) struct ClusterPlan {
     pub source_ends_on: u32,
     /// Whether an agent asks its source when it meets an unknown CA at a peer.
     pub heals: bool,
+    /// Whether each agent gets the order `forget-old-trust` every day.
+    pub forgets_old_cas: bool,
     /// `None` for a cluster that must have no outage.
     pub alert: Option<ExpectedAlert>,
 }
@@ -43,6 +45,8 @@ pub(super) struct ClusterHistory {
     pub failed_fetches: Vec<u32>,
     /// In the signer's Secret, or in a truststore.
     pub max_cas: usize,
+    /// How many CAs the last agent has removed before they expired. Its pod is never replaced.
+    pub early_removals: usize,
     /// For each pod, its metrics from each day on which they have changed.
     pub scrapes: BTreeMap<&'static str, Vec<(u32, String)>>,
 }
@@ -68,6 +72,7 @@ impl ClusterPlan {
             is_mounted: location == CaLocation::Files,
             source_ends_on: u32::MAX,
             heals: true,
+            forgets_old_cas: false,
             alert,
         }
     }
@@ -82,6 +87,7 @@ impl ClusterHistory {
             outages: Vec::new(),
             failed_fetches: Vec::new(),
             max_cas: 0,
+            early_removals: 0,
             scrapes: BTreeMap::new(),
         };
         history.run(plan, SeededRandom::new(seed, plan.name.bytes().map(u64::from).sum()));
@@ -148,7 +154,11 @@ impl ClusterHistory {
 
             let peers = &Vec::from_iter(agents.iter().map(SimulatedAgent::as_peer));
             let mut world = AgentSurroundings { fetch, source_anchors, peers };
+            if plan.forgets_old_cas {
+                agents.iter_mut().for_each(|agent| agent.order_removal(&mut world, day(today)));
+            }
             agents.iter_mut().for_each(|agent| agent.run_day(today, has_new_files, &mut world));
+            self.early_removals = agents[NODES - 1].early_removals;
         }
         // The alerts of the last days may announce a change of the CA that comes after them.
         for today in self.days..self.days + YEAR {

@@ -111,6 +111,19 @@ fn without_healing_only_the_signers_stages_protect_new_pods() {
 }
 
 #[test]
+fn orders_remove_old_cas_early_and_cause_no_outage() {
+    let source = SourcePlan::External { root_days: YEAR, issuer_days: YEAR, is_ca_renewed: true };
+    for location in [CaLocation::CertManager, CaLocation::Files] {
+        for forgets_old_cas in [false, true] {
+            let plan = ClusterPlan { forgets_old_cas, ..ClusterPlan::new("orders", source, location, None) };
+            let history = ClusterHistory::simulate(&plan, 1, 3 * YEAR);
+            assert!(history.outages.is_empty(), "{plan:?}: {:?}", history.outages);
+            assert_eq!(history.early_removals > 0, forgets_old_cas, "{plan:?}");
+        }
+    }
+}
+
+#[test]
 fn faults_that_promtool_must_find_are_written() {
     let rules = promtool_tests::RULES;
     let write = |name, source, alert, rules: &str| {

@@ -7,8 +7,9 @@ use kraftlet::base::Reason;
 use kraftlet::base::reporting::{BoundedText, HealthCondition};
 use kraftlet::certificates::{
     AnchorFingerprints, CaLocation, CaRotationObservation, CaRotationPeer, CaRotationStep, FetchedContent,
-    LeafIdentity, LeafIssuance, NodeJitter, PeerTrustReport, PlannedTruststore, RenewalAction, RenewalError,
-    RenewalEvent, RenewalPolicy, RenewalSchedule, RenewalState, RenewalTask, RollbackSupport, StoreRole, TaskResult,
+    LeafIdentity, LeafIssuance, NodeJitter, PeerTrustReport, PlannedTruststore, RemovalOrderState, RenewalAction,
+    RenewalError, RenewalEvent, RenewalPolicy, RenewalSchedule, RenewalState, RenewalTask, RollbackSupport, StoreRole,
+    TaskResult,
 };
 use kraftlet::cluster::ReloadSetting;
 use kraftlet::health::{AnchorSnapshot, CertificateSnapshot, InstalledLeaf, Snapshot};
@@ -20,6 +21,8 @@ use super::source::IssuedBundle;
 
 pub(super) struct SimulatedAgent {
     pub installed: IssuedBundle,
+    /// How many CAs it has removed before they expired.
+    pub early_removals: usize,
     fetched: Option<IssuedBundle>,
     /// What the source has last named.
     known_anchors: Vec<Certificate>,
@@ -58,7 +61,16 @@ impl SimulatedAgent {
             Snapshot { channels: example.channels[..1].to_vec(), ..Snapshot::new(example.node, example.agent) };
         let state = RenewalState::new(Some(identity(&installed)), None);
         let known_anchors = installed.bundle.anchors().to_vec();
-        Self { known_anchors, installed, fetched: None, policy, state, snapshot, metrics: String::new() }
+        Self {
+            known_anchors,
+            installed,
+            early_removals: 0,
+            fetched: None,
+            policy,
+            state,
+            snapshot,
+            metrics: String::new(),
+        }
     }
 
     pub(super) fn run_day(&mut self, number: u32, has_new_files: bool, world: &mut AgentSurroundings<'_>) {
@@ -66,8 +78,12 @@ impl SimulatedAgent {
         if let Some(anchors) = world.source_anchors {
             self.known_anchors = anchors.to_vec();
         }
-        let step = self.rotation_step(world, now);
         let mut events = VecDeque::new();
+        if self.state.removal_order != RemovalOrderState::None {
+            let old_cas = certificates::old_cas(self.installed.bundle.anchors(), &self.known_anchors);
+            self.handle([RenewalEvent::OldCasFound(old_cas)], world, now);
+        }
+        let step = self.rotation_step(world, now);
         if self.truststore_after(&step) != self.state.planned_truststore {
             events.push_back(RenewalEvent::TruststorePlanned(self.truststore_after(&step)));
         }
@@ -91,6 +107,10 @@ impl SimulatedAgent {
 
     pub(super) fn ask_source(&mut self, world: &mut AgentSurroundings<'_>, now: SystemTime) {
         self.handle([RenewalEvent::PeerHasOtherCa], world, now);
+    }
+
+    pub(super) fn order_removal(&mut self, world: &mut AgentSurroundings<'_>, now: SystemTime) {
+        self.handle([RenewalEvent::RemovalOrdered], world, now);
     }
 
     pub(super) fn as_peer(&self) -> CaRotationPeer {
@@ -157,7 +177,11 @@ impl SimulatedAgent {
             RenewalTask::RollBack(_) => unreachable!("no handshake fails"),
             RenewalTask::Install(StoreRole::Keystore) => self.installed = self.fetched.take().unwrap(),
             RenewalTask::Install(StoreRole::Truststore) => match &self.state.planned_truststore {
-                PlannedTruststore::Anchors(planned) => anchors.clone_from(planned),
+                PlannedTruststore::Anchors(planned) => {
+                    self.early_removals +=
+                        anchors.iter().filter(|ca| !planned.contains(ca) && now < ca.not_after()).count();
+                    anchors.clone_from(planned);
+                }
                 PlannedTruststore::Unchanged => return TaskResult::NothingToInstall,
             },
         }
@@ -197,7 +221,7 @@ impl SimulatedAgent {
             fetched_leaf: self.fetched.as_ref().map(issuers),
             peers: world.peers.to_vec(),
             verifies_clients: true,
-            forgotten_anchors: AnchorFingerprints::new(),
+            forgotten_anchors: self.state.removal_order.forgotten_anchors(),
         };
         certificates::next_rotation_step(&observation, now)
     }
