@@ -42,7 +42,7 @@ use crate::health;
 use crate::health::{
     METRICS_CONTENT_TYPE, OrderState, OrderStatus, PrestopWait, Probe, ProbeDurations, Snapshot, Watchdog,
 };
-use crate::quorum::{MAX_OBSERVATION_AGE, StopDecision, StopFinding};
+use crate::quorum::{MAX_OBSERVATION_AGE, StopDecision, StopFinding, StopPermission};
 use crate::state::RevocationList;
 
 #[derive(Debug)]
@@ -218,12 +218,17 @@ async fn verdict_response(server: &AgentServerState, source: IpAddr, query: Opti
     let wait = if place.is_some() { wait } else { Duration::ZERO };
 
     let has_round = check_peers(&server.context.peer_checks, wait).await;
-    // Without any decision, the probe fails with a message of its own.
-    let is_checked = server.context.snapshots.borrow().stop.as_ref().is_none_or(StopDecision::is_checked);
-    if has_round && is_checked {
-        probe_response(server, source, Probe::SafeToStop, false)
-    } else {
-        peers_unchecked(server)
+    if !has_round {
+        return peers_unchecked(server);
+    }
+
+    let permission = server.context.snapshots.borrow().stop.as_ref().map(StopDecision::permission);
+    match permission {
+        Some(StopPermission::Unchecked) => peers_unchecked(server),
+        // The probe lists the blockers, and also fails if the decision is old or missing.
+        Some(StopPermission::Blocked | StopPermission::Granted) | None => {
+            probe_response(server, source, Probe::SafeToStop, false)
+        }
     }
 }
 

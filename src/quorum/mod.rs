@@ -49,7 +49,8 @@ pub use startup::log_dirs::{RecoveryScanner, observe_log_dirs};
 pub use startup::tracker::{LogDir, LogDirLock, OwnListenerObservation, StartupTracker};
 pub use status::{
     BrokerEvaluation, BrokerStatus, ControllerEvaluation, ControllerStatus, ListenerPort, LogRecovery,
-    QuorumEvaluation, QuorumState, QuorumVoter, StartupProgress, StopDecision, StopFinding, VoterStatus,
+    QuorumEvaluation, QuorumState, QuorumVoter, StartupProgress, StopDecision, StopFinding, StopPermission,
+    VoterStatus,
 };
 pub use stop::decision::{MAX_CATCH_UP_TIME, ProgressState, StopInputs};
 pub use stop::evidence_age::{

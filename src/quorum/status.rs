@@ -201,7 +201,7 @@ pub struct LogRecovery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "Time: JsonFormat")]
 pub struct StopDecision<Time = SystemTime> {
-    /// Why this node must not stop now. Empty: it may stop, provided that `observed_at` is recent and it [is checked](Self::is_checked).
+    /// Why this node must not stop now. An empty list alone permits nothing: see [`Self::permission`].
     pub blockers: Vec<StopFinding>,
     /// Effects of a stop that waiting does not avoid.
     #[serde(default)]
@@ -222,6 +222,14 @@ pub struct StopDecision<Time = SystemTime> {
     pub released_at: Option<Time>,
     #[serde(skip)]
     pub basis: StopBasis,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopPermission {
+    /// The other replicas were not checked, so the decision is only for the status and the metrics.
+    Unchecked,
+    Blocked,
+    Granted,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -264,9 +272,12 @@ impl BrokerStatus {
 }
 
 impl<Time> StopDecision<Time> {
-    /// Whether this agent may answer a caller or a hook with it. Otherwise it is only for the status and the metrics.
-    pub fn is_checked(&self) -> bool {
-        self.basis.progress != ProgressResult::NotChecked
+    /// Whether this node may stop, for a caller or a hook. It holds for the time `observed_at`.
+    pub fn permission(&self) -> StopPermission {
+        if self.basis.progress == ProgressResult::NotChecked {
+            return StopPermission::Unchecked;
+        }
+        if self.blockers.is_empty() { StopPermission::Granted } else { StopPermission::Blocked }
     }
 
     /// Whether a check of the peers has no result yet. That takes seconds.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::base::SteadyTime;
-use crate::quorum::status::StopDecision;
+use crate::quorum::status::{StopDecision, StopPermission};
 use crate::quorum::stop::evidence_age::ANNOUNCEMENT_DELAY;
 use crate::quorum::stop::joint_stop::JointStop;
 
@@ -35,8 +35,7 @@ pub fn may_release(stop: &StopDecision<SteadyTime>, peers: QueriedPeers, joint_s
             is_after_announcement(all_queried_at.and_then(|at| at.checked_sub(delay)))
         }
     };
-    let is_observed = is_after_announcement(stop.observed_at) && are_peers_known && stop.is_checked();
-    is_observed && stop.blockers.is_empty()
+    is_after_announcement(stop.observed_at) && are_peers_known && stop.permission() == StopPermission::Granted
 }
 
 #[cfg(test)]
