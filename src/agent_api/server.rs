@@ -66,7 +66,8 @@ pub struct AgentServerContext {
     /// The last request to scale the pool with `maxReplicas` down.
     pub scale_down: watch::Sender<Option<ScaleDownRequest>>,
     pub scale_down_policy: watch::Receiver<ScaleDownPolicy>,
-    pub peer_checks: mpsc::Sender<PeerCheckRequest>,
+    /// `None` for an attached agent, which has no list of its peers.
+    pub peer_checks: Option<mpsc::Sender<PeerCheckRequest>>,
     pub prestop_calls: Arc<Notify>,
     pub max_prestop_wait: Duration,
 }
@@ -217,8 +218,9 @@ async fn verdict_response(server: &AgentServerState, source: IpAddr, query: Opti
     let place = if wait.is_zero() { None } else { server.waiting_verdicts.admit(source) };
     let wait = if place.is_some() { wait } else { Duration::ZERO };
 
-    let has_round = check_peers(&server.context.peer_checks, wait).await;
-    if !has_round {
+    if let Some(peer_loop) = &server.context.peer_checks
+        && !check_peers(peer_loop, wait).await
+    {
         return peers_unchecked(server);
     }
 

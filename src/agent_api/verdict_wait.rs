@@ -51,9 +51,6 @@ pub(super) async fn check_peers(peer_loop: &mpsc::Sender<PeerCheckRequest>, wait
 
 async fn request_round(peer_loop: &mpsc::Sender<PeerCheckRequest>, deadline: Instant) -> Option<RoundOutcome> {
     let (reply, replied) = oneshot::channel();
-    match peer_loop.send(PeerCheckRequest { requested_at: steady_now(), deadline, reply }).await {
-        Ok(()) => replied.await.ok(),
-        // An attached agent has no loop for peers.
-        Err(_) => Some(RoundOutcome::Decided),
-    }
+    peer_loop.send(PeerCheckRequest { requested_at: steady_now(), deadline, reply }).await.ok()?;
+    replied.await.ok()
 }

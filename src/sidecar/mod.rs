@@ -184,20 +184,22 @@ async fn run_loops(
     Ok(())
 }
 
-/// Starts the two loops that share the stop check. Returns the queue of the one that queries the peers.
+/// Starts the two loops that share the stop check. Returns the queue of the one that queries the peers, which an
+/// attached agent does not have.
 fn start_quorum_loops(
     loops: &mut JoinSet<()>,
     context: &Rc<SidecarContext>,
     prestop_calls: Arc<Notify>,
-) -> mpsc::Sender<PeerCheckRequest> {
+) -> Option<mpsc::Sender<PeerCheckRequest>> {
     let peers = quorum::peer_queries::peers(context);
     let stop_check = Rc::new(RefCell::new(StopCheck::new(context.controllers().node_config.clone(), &peers)));
     loops.spawn_local(quorum_loop::run(Rc::clone(context), Rc::clone(&stop_check), prestop_calls));
-    let (peer_checks, received_checks) = mpsc::channel(ORDER_QUEUE_LENGTH);
-    if context.inputs.is_some() {
-        loops.spawn_local(peer_loop::run(Rc::clone(context), stop_check, received_checks));
-    } else {
+    if context.is_attached() {
         stop_check.borrow_mut().progress.result = ProgressResult::Unavailable;
+        return None;
     }
-    peer_checks
+
+    let (peer_checks, received_checks) = mpsc::channel(ORDER_QUEUE_LENGTH);
+    loops.spawn_local(peer_loop::run(Rc::clone(context), stop_check, received_checks));
+    Some(peer_checks)
 }

@@ -124,7 +124,7 @@ fn probes_respond_from_the_snapshot() {
 fn verdict_waits_for_a_new_query_of_the_peers() {
     let (publish, snapshots) = watch::channel(Arc::new(stoppable_snapshot()));
     let (peer_checks, mut requests) = mpsc::channel(1);
-    let serving = AgentServerContext { peer_checks, ..serving(snapshots, mpsc::channel(1).0) };
+    let serving = AgentServerContext { peer_checks: Some(peer_checks), ..serving(snapshots, mpsc::channel(1).0) };
     run(with_agent(serving, async |address, _| {
         let finds_crash = async {
             let request = requests.recv().await.unwrap();
@@ -149,7 +149,8 @@ fn few_callers_wait_for_a_round_that_decides() {
     pending.stop.as_mut().unwrap().blockers.push(StopFinding::new(Reason::PeerNotQueried, ""));
     let (publish, snapshots) = watch::channel(Arc::new(pending));
     let (peer_checks, mut requests) = mpsc::channel(1);
-    let serving = AgentServerContext { peer_checks, ..serving(snapshots.clone(), mpsc::channel(1).0) };
+    let serving =
+        AgentServerContext { peer_checks: Some(peer_checks), ..serving(snapshots.clone(), mpsc::channel(1).0) };
     run(with_agent(serving, async |address, _| {
         tokio::spawn(async move {
             while let Some(request) = requests.recv().await {

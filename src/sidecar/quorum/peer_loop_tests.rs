@@ -227,7 +227,7 @@ impl TestCluster {
             watchdog: context.state.watchdog.clone(),
             scale_down: context.state.scale_down.clone(),
             scale_down_policy: context.state.scale_down_policy.subscribe(),
-            peer_checks,
+            peer_checks: Some(peer_checks),
             prestop_calls: Arc::default(),
             max_prestop_wait: TEST_TIMEOUT,
         };

@@ -35,7 +35,7 @@ pub(crate) fn serving(
         watchdog,
         scale_down: watch::Sender::default(),
         scale_down_policy: watch::Sender::default().subscribe(),
-        peer_checks: mpsc::channel(1).0,
+        peer_checks: None,
         prestop_calls: Arc::default(),
         max_prestop_wait: LONG_TIMEOUT,
     }
