@@ -40,6 +40,16 @@ enum ThrottleState {
     InUse(Option<(u32, BTreeSet<NodeId>)>),
 }
 
+/// What to do with the rates of all brokers.
+#[derive(Debug, PartialEq, Eq)]
+enum RateChange {
+    Keep,
+    /// No request is sent, because the rates may be those of another tool.
+    AssumeRemoved,
+    Set(u32),
+    Delete,
+}
+
 /// For one step of a drain or a rebalance. The longest reads all topics of the cluster, or their configurations.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -181,25 +191,38 @@ impl ReplicationThrottle {
         brokers: BTreeSet<NodeId>,
         has_markers: bool,
     ) -> Result<(), ConnectionError> {
-        let wanted = match (rate, &self.state) {
-            (Some(rate), _) => ThrottleState::InUse(Some((rate, brokers.clone()))),
-            // The drain of another broker still needs the rates, and its agent removes them.
-            (None, ThrottleState::InUse(_)) if has_markers => return Ok(()),
-            (None, ThrottleState::InUse(_) | ThrottleState::Removed) => ThrottleState::Removed,
-            (None, ThrottleState::Unknown) => {
+        let wanted = match plan_rates(&self.state, rate, &brokers, has_markers) {
+            RateChange::Keep => return Ok(()),
+            RateChange::AssumeRemoved => {
                 self.state = ThrottleState::Removed;
                 return Ok(());
             }
+            RateChange::Set(rate) => ThrottleState::InUse(Some((rate, brokers.clone()))),
+            RateChange::Delete => ThrottleState::Removed,
         };
-        // Each value is a record in the metadata log, even if it is the same.
-        if self.state != wanted {
-            self.state = ThrottleState::InUse(None);
-            let values = Vec::from(THROTTLE_RATE_KEYS.map(|key| (key, rate.map(|rate| rate.to_string()))));
-            let update = |broker| ConfigUpdate { resource: ConfigResource::Node(broker), values: values.clone() };
-            leader.alter_configs(&brokers.into_iter().map(update).collect::<Vec<_>>()).await?;
-            self.state = wanted;
-        }
+
+        self.state = ThrottleState::InUse(None);
+        let values = Vec::from(THROTTLE_RATE_KEYS.map(|key| (key, rate.map(|rate| rate.to_string()))));
+        let update = |broker| ConfigUpdate { resource: ConfigResource::Node(broker), values: values.clone() };
+        leader.alter_configs(&brokers.into_iter().map(update).collect::<Vec<_>>()).await?;
+        self.state = wanted;
         Ok(())
+    }
+}
+
+/// `has_markers` is whether the list of any topic has the marker of an agent.
+fn plan_rates(state: &ThrottleState, rate: Option<u32>, brokers: &BTreeSet<NodeId>, has_markers: bool) -> RateChange {
+    match (rate, state) {
+        // Each value is a record in the metadata log, even if it is the same.
+        (Some(rate), ThrottleState::InUse(Some((set, on)))) if rate == *set && brokers == on => RateChange::Keep,
+        (Some(rate), ThrottleState::Unknown | ThrottleState::Removed | ThrottleState::InUse(_)) => {
+            RateChange::Set(rate)
+        }
+        // The drain of another broker still needs the rates, and its agent removes them.
+        (None, ThrottleState::InUse(_)) if has_markers => RateChange::Keep,
+        (None, ThrottleState::InUse(_)) => RateChange::Delete,
+        (None, ThrottleState::Removed) => RateChange::Keep,
+        (None, ThrottleState::Unknown) => RateChange::AssumeRemoved,
     }
 }
 
@@ -232,6 +255,36 @@ fn add_present_replicas(moving: &mut MovingReplicas, topic: &TopicDescription) {
     for partition in &topic.partitions {
         if entries.iter().any(|(index, _)| *index == partition.index) {
             entries.extend(partition.replicas.iter().map(|broker| (partition.index, *broker)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_written_only_if_they_differ_and_are_ours() {
+        use RateChange::{AssumeRemoved, Delete, Keep, Set};
+        use ThrottleState::{InUse, Removed, Unknown};
+
+        let brokers = |ids: &[&str]| BTreeSet::from_iter(ids.iter().map(|id| id.parse::<NodeId>().unwrap()));
+        let set_on = |ids: &[&str]| InUse(Some((100, brokers(ids))));
+        // The last two columns are the change without markers, and with them.
+        for (state, rate, unmarked, marked) in [
+            (Unknown, Some(100), Set(100), Set(100)),
+            (Removed, Some(100), Set(100), Set(100)),
+            (InUse(None), Some(100), Set(100), Set(100)),
+            (set_on(&["1", "2"]), Some(100), Keep, Keep),
+            (set_on(&["1", "2"]), Some(200), Set(200), Set(200)),
+            (set_on(&["1"]), Some(100), Set(100), Set(100)),
+            (Unknown, None, AssumeRemoved, AssumeRemoved),
+            (Removed, None, Keep, Keep),
+            (InUse(None), None, Delete, Keep),
+            (set_on(&["1", "2"]), None, Delete, Keep),
+        ] {
+            let plan = |has_markers| plan_rates(&state, rate, &brokers(&["1", "2"]), has_markers);
+            assert_eq!((plan(false), plan(true)), (unmarked, marked), "{state:?}, {rate:?}");
         }
     }
 }
