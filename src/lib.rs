@@ -125,7 +125,9 @@
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`).
-//! 4. Keys and passwords are never logged, and never in `server.properties` or on a command line.
+//! 4. Keys and passwords are never logged, and never on a command line. `init` moves passwords from `server.properties` to
+//!    a file of their own. The exception is a value that also refers to a config provider: it stays, with any password in
+//!    it (`src/cluster/server_properties.rs`).
 //! 5. Key and chain are in one file, which is replaced by a rename. So Kafka never reads the key of one leaf with the
 //!    chain of another.
 //! 6. A certificate counts as renewed only after handshakes in which every listener has presented it. A channel that

@@ -17,6 +17,9 @@
 //! | [a response of a busy Kafka](busy_kafka_counts) | while the next one is not overdue | 30 s from its arrival | Requests wait behind those of producers. Its agent confirms the delay, and it still fetches metadata |
 //! | [the check of progress](progress_lifetime) | for 3 s; without time for another check, also for twice its duration | 30 s from its end | A check of busy brokers outlasts a caller, so they could never stop. Each round still notices a crash |
 //!
+//! The check of progress can itself last over 40 s while followers copy a backlog (`src/sidecar/quorum/offset_reader.rs`).
+//! So the evidence about one partition can be over a minute old.
+//!
 //! After an announcement, the hook also needs observations that are newer than that ([`crate::quorum::stop::release`]).
 
 use std::time::Duration;
