@@ -113,7 +113,8 @@
 //!
 //! Every step can be repeated, so the next run completes the work of a run that was killed. Processes that never end
 //! are state machines: [`certificates::step_renewal`] takes a state, an event and the time, and returns the next state
-//! and an action. The caller executes the action and passes its result as the next event.
+//! and an action. The caller executes the action and passes its result as the next event. The orders and the planned
+//! truststore are in that state too. The executor keeps key material and timings.
 //!
 //! # Invariants
 //!
@@ -132,7 +133,8 @@
 //!    chain of another.
 //! 6. A certificate counts as renewed only after handshakes in which every listener has presented it. A channel that
 //!    cannot reload is reported with the time by which Kafka must be restarted.
-//! 7. During a CA rotation, every node trusts the leaves of all its peers (`src/certificates/ca_rotation.rs`).
+//! 7. During a CA rotation, every node trusts the leaves of all its peers (`src/certificates/ca_rotation.rs`). A new pod
+//!    is the exception, because it has only the CAs that its source names.
 //! 8. Kafka continues to run if the sidecar ends.
 //! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another agent,
 //!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
@@ -167,14 +169,16 @@
 //!
 //! # From a due certificate to a verified reload
 //!
-//! 1. `src/sidecar/tls/renewal_loop.rs`: `next_event` returns a `Tick` after at most 10 s.
+//! 1. `src/sidecar/tls/renewal_loop.rs` has one loop for each certificate, with one [`certificates::RenewalState`].
+//!    `wait_for_events` lists all triggers, and returns a `Tick` after at most 10 s.
 //! 2. [`certificates::step_renewal`] finds the leaf due (`src/certificates/schedule.rs`). It returns the task `Fetch`, and
 //!    then one task after the other. If another program issues the leaf, `Fetch` waits until the mounted files change.
 //! 3. `src/sidecar/tls/renewal_executor.rs`: `RenewalExecutor::execute` executes each task. `CheckPeers` is in
 //!    `src/sidecar/tls/rotation_planner.rs`; the other first ones go through `src/agent/certificate_stores.rs`.
 //!    - `Fetch`: a file in `src/certificates/sources` gets key, chain and trust anchors.
 //!    - `Preflight`: `preflight` in `src/certificates/preflight.rs` checks them against the requirements of Kafka.
-//!    - `CheckPeers`: [`certificates::next_rotation_step`] decides whether the peers trust the new leaf.
+//!    - `CheckPeers`: [`certificates::next_rotation_step`] decides whether the peers trust the new leaf. If this node
+//!      lacks a CA of the source, the task returns the trust anchors to install first.
 //!    - `Install`: [`certificates::install_steps`] plans the new files, [`base::disk::apply`] writes them.
 //!    - `Reload`: nothing with `reload: engine`, because the engine in Kafka loads changed files itself. With
 //!      `adminApi`, `src/sidecar/tls/reload.rs` sends a request to Kafka.
@@ -185,6 +189,46 @@
 //!      [`NewLeafBroken`](reload::ListenerVerdict::NewLeafBroken) of `Verify`, which the log calls
 //!      `NewLeafHandshakeFailed`. `certificates::renewal::task_results` decides about it.
 //! 4. `publish` in `src/sidecar/tls/publish_renewal.rs` writes the result to the snapshot and to the log.
+//!
+//! ## When a node drops a CA
+//!
+//! Beside the tasks, `RotationPlanner::plan` in `src/sidecar/tls/rotation_planner.rs` compares the truststore with the
+//! source: every 30 s, and every 2 s during a rotation (less often in a large cluster). It writes no store. Its event
+//! `TruststorePlanned` puts the wanted trust anchors into the state, and `TruststoreDue` has the state machine install,
+//! reload and verify them. [`certificates::next_rotation_step`] removes a CA when all of this holds:
+//!
+//! 1. The source no longer names the CA, and the truststore has all CAs that the source names.
+//! 2. No fetched leaf waits, and the installed leaf need not be replaced by one of the source's CA.
+//! 3. No client may need the CA. Either no listener verifies clients with this truststore, or the CA has expired, or the
+//!    source names a renewed certificate of the same CA, or an order `forget-old-trust` covers it.
+//! 4. No node that uses the certificate, this one included, has a leaf that needs the CA. Both its agent and its listeners
+//!    must show that. An unreachable node is waited for without a time limit, also after an order.
+//!
+//! Apart from that, only the rollback of a truststore that breaks handshakes takes out a CA: the one that it had added.
+//!
+//! ## Orders
+//!
+//! `src/sidecar/tls/open_orders.rs` turns each order into an event, and reports its progress from the state.
+//!
+//! | order | field of the state | effect | done when |
+//! |---|---|---|---|
+//! | `renew` | `order` | `Fetch` starts, whatever the schedule | the fetched leaf is verified |
+//! | `refresh-trust`, from `rotate-ca` | `refresh_order` | the next plan asks the source, and uses no cache | no other truststore is planned, and the installed one is verified |
+//! | `forget-old-trust` | `removal_order` | it covers the CAs that the source does not name at the next plan, and no later ones | they are out of the truststore, and Kafka has loaded it or is unreachable |
+//!
+//! An order that arrives during a reload, or during any other task, is recorded at once and cancels no task. The reload
+//! and its verification end first, and so does a rollback that follows. Then a due truststore is installed, and then an
+//! ordered `Fetch` starts. The planner does not wait for the task, but its truststore does. Open orders of one kind end together.
+//!
+//! ## What survives a crash of the sidecar
+//!
+//! Kafka continues to run, and the files remain: keystore, truststore and their backups. The state is only in memory. So
+//! these are lost: open orders, a fetched key that was not installed, the planned truststore, the waits before retries, and
+//! which leaf was rolled back. A lost order has to be given again; until then, a CA that was kept for clients stays.
+//!
+//! `initial_state` in `src/sidecar/tls/renewal_loop.rs` takes the installed leaf as not verified. So the next sidecar first
+//! reloads and verifies it, and can roll it back to its backup. It cannot roll back a truststore that the former one
+//! installed. A CA rotation continues, because each plan follows from the stores, the source and the peers.
 //!
 //! # From the quorum to a probe's response
 //!
