@@ -404,6 +404,26 @@ mod tests {
     }
 
     #[test]
+    fn check_of_the_peers_has_its_anchors_installed_at_once() {
+        run_with_paused_clock(async {
+            let (old, new) = (bundle(90 * 24 * 60), bundle(90 * 24 * 60));
+            let stores = memory_stores([FakeFetch::Succeeds(new.clone())]);
+            stores.installed.replace(old.clone());
+            let mut bench = TestLoop::start(&stores, []);
+            bench.wait_for_outcome("LeafVerified", 1).await;
+            // The planner is idle after this. Unlike an order, a revocation does not wake it.
+            sleep(Duration::from_secs(1)).await;
+            stores.source_anchors.replace(Some([old.anchors(), new.anchors()].concat()));
+            bench.context.state.revoked_leaves.send_replace(vec![old.leaf().fingerprint()]);
+
+            bench.wait_for_outcome("LeafRenewed", 1).await;
+            assert_eq!(stores.operation_names(), ["fetch", "install", "install"]);
+            let operations = stores.operations.borrow();
+            assert_eq!(operations[0].1, operations[1].1, "the truststore waits for no timer");
+        });
+    }
+
+    #[test]
     fn hanging_fetch_is_abandoned_at_its_deadline() {
         run_with_paused_clock(async {
             let (release, released) = threads::channel();
