@@ -79,8 +79,9 @@ impl RotationPlanner {
         let step = match observed {
             Ok(Some(stores)) => {
                 let old_cas = certificates::old_cas(stores.installed.anchors(), &stores.source);
-                if state.removal_order == RemovalOrderState::Given && !old_cas.is_empty() {
+                if state.removal_order == RemovalOrderState::Given {
                     // The order gets its CAs at once, because the source may change again while peers are observed.
+                    // `next_at` stays, so the next plan follows immediately.
                     return vec![RenewalEvent::OldCasFound(old_cas)];
                 }
                 let order = state.removal_order.narrowed(&old_cas);
