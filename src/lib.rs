@@ -204,7 +204,8 @@
 //! 4. No node that uses the certificate, this one included, has a leaf that needs the CA. Both its agent and its listeners
 //!    must show that. An unreachable node is waited for without a time limit, also after an order.
 //!
-//! Apart from that, only the rollback of a truststore that breaks handshakes takes out a CA: the one that it had added.
+//! An installation writes the latest plan, and does not check these again. Apart from that, a running node loses a CA only
+//! if the truststore that has added it breaks handshakes and is rolled back.
 //!
 //! ## Orders
 //!
