@@ -18,6 +18,9 @@ use crate::wait;
 
 const GUIDE: &str = "how-to/sasl.md#OAuth";
 
+/// Kafka logs this for each token that it rejects.
+const REJECTED: &str = "Could not validate the access token";
+
 const REFRESH_KEY: &str = "jwks.endpoint.refresh.ms";
 
 /// It assigns its partition, because the Java consumer is in the only group that the guide allows. It ends at any error.
@@ -47,17 +50,15 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     context
         .verify(&format!("one for the audience {audience} is refused"), !node.connect("TOKEN")?.bearer(&of_other)?)?;
     let log = &node.cluster.node(POD)?.kafka;
-    context.eventually("its audience is the reason", || log.check_logged(earlier_lines, &["Audience (aud)"]))?;
     context
-        .eventually("Kafka logs the failed login", || log.check_logged(earlier_lines, &["Failed authentication"]))?;
+        .eventually("its audience is the reason", || log.check_logged(earlier_lines, &[REJECTED, "Audience (aud)"]))?;
 
     let earlier_lines = log.log_lines();
     let consumers = [start_java(context, &node)?, start_librdkafka(context, &node)?];
     expect_delivery(context, &node, &consumers, "with the first key")?;
     change_key(context, &node, &keycloak)?;
     expect_delivery(context, &node, &consumers, "with the next key")?;
-    context
-        .verify("no login has failed", log.check_logged(earlier_lines, &["Failed ", "authentication with"]).is_err())?;
+    context.verify("no login has failed", log.check_logged(earlier_lines, &[REJECTED]).is_err())?;
 
     let is_accepted = node.connect("CONTROL")?.bearer(&keycloak.token("analytics")?)?;
     context.verify("the control, with Kafka's default interval, refuses the next key", !is_accepted)
