@@ -198,14 +198,15 @@
 //! reload and verify them. [`certificates::next_rotation_step`] removes a CA when all of this holds:
 //!
 //! 1. The source no longer names the CA, and the truststore has all CAs that the source names.
-//! 2. No fetched leaf waits, and the installed leaf need not be replaced by one of the source's CA.
+//! 2. No fetched leaf waits, and the installed leaf is of a CA that the source names, or is expired or untrusted anyway.
 //! 3. No client may need the CA. Either no listener verifies clients with this truststore, or the CA has expired, or the
 //!    source names a renewed certificate of the same CA, or an order `forget-old-trust` covers it.
 //! 4. No node that uses the certificate, this one included, has a leaf that needs the CA. Both its agent and its listeners
 //!    must show that. An unreachable node is waited for without a time limit, also after an order.
 //!
 //! An installation writes the latest plan, and does not check these again. Apart from that, a running node loses a CA only
-//! if the truststore that has added it breaks handshakes and is rolled back.
+//! if the truststore that has added it breaks handshakes and is rolled back, or if a store is missing or unreadable. Both
+//! stores are then written anew from the source.
 //!
 //! ## Orders
 //!
@@ -219,7 +220,8 @@
 //!
 //! An order that arrives during a reload, or during any other task, is recorded at once and cancels no task. The reload
 //! and its verification end first, and so does a rollback that follows. Then a due truststore is installed, and then an
-//! ordered `Fetch` starts. The planner does not wait for the task, but its truststore does. Open orders of one kind end together.
+//! ordered `Fetch` starts. Planning goes on during a task, and the planned truststore is installed after it. Open orders of
+//! one kind end together.
 //!
 //! ## What survives a crash of the sidecar
 //!

@@ -240,6 +240,7 @@ pub fn startupz(snapshot: &Snapshot) -> ProbeResult {
     ProbeResult { probe: "startupz", checks: all }
 }
 
+/// Only for the status and the metrics, unless the caller has asked [`StopDecision::permission`] first.
 pub fn safe_to_stop(snapshot: &Snapshot, now: SystemTime) -> ProbeResult {
     ProbeResult { probe: "safe-to-stop", checks: stop_checks(snapshot, now, |stop| &stop.blockers) }
 }
