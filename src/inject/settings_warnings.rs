@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::base::Reason;
 use crate::cluster;
 use crate::cluster::{Cluster, Pool, UnseenInputs};
-use crate::inject::checks::variables::variable_lines;
+use crate::inject::variables::variable_lines;
 use crate::kubernetes::text;
 use crate::manifest::KafkaContainer;
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::cluster;
 use crate::cluster::{Cluster, JWKS_KEY, Pool};
-use crate::inject::checks::variables::variable_lines;
+use crate::inject::variables::variable_lines;
 use crate::kubernetes::text;
 use crate::manifest::KafkaContainer;
 

@@ -11,5 +11,4 @@ mod pod_spec;
 mod volumes;
 mod properties;
 pub(super) mod stateful_set;
-pub(super) mod variables;
 pub(super) mod start;
