@@ -7,6 +7,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::base::{ErrorClass, HasReason, NamedEnum, Reason, ReportedError, check_size, named_enum};
+use crate::kubernetes::HOST_IP_VARIABLE;
 
 /// A text with expressions in braces. It is parsed once; [`Template::render`] then fails only if a value is missing.
 /// Each listener has a copy of the cluster's host template, so the text is shared.
@@ -19,10 +20,7 @@ pub struct Template {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// `{podIp}`, `{hostIp}` or `{nodeName}` of a peer, or without the downward API. The second value is the missing variable.
-    #[error(
-        "template {0:?} needs {1}, which is known for this pod only, and only if it is set; if the pod is older than \
-         the template, run kraftlet inject again if you use it, and delete the pod"
-    )]
+    #[error("template {0:?} needs {1}, which is known for this pod only, and only if it is set{way_out}", way_out = way_out(.1))]
     MissingValue(String, &'static str),
     #[error(transparent)]
     Invalid(#[from] ReportedError),
@@ -71,6 +69,11 @@ impl TemplateError {
     fn new(message: String) -> Self {
         Self::Invalid(ReportedError::new(Reason::TemplateInvalid, message))
     }
+}
+
+/// The injection sets this variable only for settings that need it.
+fn way_out(variable: &str) -> &'static str {
+    if variable == HOST_IP_VARIABLE { "; run kraftlet inject again if you use it, and delete the pod" } else { "" }
 }
 
 impl HasReason for TemplateError {

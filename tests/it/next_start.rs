@@ -88,7 +88,7 @@ fn host_ip_that_only_the_next_pod_gets_is_not_refused() {
     drop(sidecar);
 
     // `init` takes no example.
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["needs POD_HOST_IP"]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["needs POD_HOST_IP", "run kraftlet inject again"]);
     let explained = cluster.run(&["explain"], &[POD_VARIABLE, ("POD_HOST_IP", "fd00::7")]);
     assert!(text(&explained.stdout).contains("://[fd00::7]:"), "{explained:?}");
 }
