@@ -136,8 +136,8 @@ impl KubernetesCluster {
         Ok(kill(process, Signal::SIGKILL)?)
     }
 
-    /// The memory of each pod of webhook and signer. Fails if a container was restarted, as after exceeding its
-    /// limit.
+    /// The memory of each pod of webhook and signer that is not being deleted. Fails if a container was restarted, as
+    /// after exceeding its limit.
     pub fn system_memory(&self) -> Result<Vec<MemoryUse>> {
         let pods = self.kubectl(&["-n", SYSTEM_NAMESPACE, "get", "pods", "-o", "json"])?;
         let pods: Value = serde_json::from_str(&pods)?;
@@ -156,7 +156,8 @@ impl KubernetesCluster {
             };
             Ok(MemoryUse { pod_name, peak_mib: peak_kb / 1024.0, limit_mib })
         };
-        pods["items"].as_array().into_iter().flatten().map(memory_of).collect()
+        let all = pods["items"].as_array().into_iter().flatten();
+        all.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).map(memory_of).collect()
     }
 
     /// Copies the logs of Kubernetes, and those of the containers that the kubelets have not removed yet.
