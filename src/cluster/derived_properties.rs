@@ -203,6 +203,8 @@ fn replication_lines(cluster: &Cluster, node: &ClusterNode) -> Vec<PropertyLine>
         lines.push(default("offsets.topic.replication.factor", &replicas));
         lines.push(default("transaction.state.log.replication.factor", &replicas));
         lines.push(default("transaction.state.log.min.isr", in_sync));
+        // A CA rotation ends the followers' connections, and writes wait for this pause. Kafka's default is a second.
+        lines.push(default("replica.fetch.backoff.ms", "100"));
         if cluster.kafka_version.is_at_least(4, 1) {
             lines.push(default("share.coordinator.state.topic.replication.factor", &replicas));
             lines.push(default("share.coordinator.state.topic.min.isr", in_sync));

@@ -32,6 +32,16 @@ fn values_that_kafka_rejects_are_refused() {
 }
 
 #[test]
+fn followers_retry_soon_unless_the_user_sets_the_backoff() {
+    let key = "replica.fetch.backoff.ms";
+    assert_eq!(lines_with(&with_settings(""), "demo-broker-0", key), [format!("{key}=100")]);
+    assert!(lines_with(&with_settings(""), "demo-controller-0", key).is_empty());
+
+    let with_own = with_settings(&format!("properties: {{all: {{{key}: 1000}}}}"));
+    assert_eq!(lines_with(&with_own, "demo-broker-0", key), [format!("{key}=1000")]);
+}
+
+#[test]
 fn ignored_keys_are_warnings_and_errors_in_strict_mode() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     fs::create_dir(cluster.path("properties")).unwrap();

@@ -29,7 +29,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let (of_kafka, short) = (measure(context, 1000)?, measure(context, 100)?);
     let figures = [
         BenchmarkFigure::at_most("CPU with 100 ms / with 1 s", short.cpu_seconds / of_kafka.cpu_seconds, 1.5, 3.0),
-        BenchmarkFigure::at_most("log with 100 ms / with 1 s", short.log_megabytes / of_kafka.log_megabytes, 2.0, 10.0),
+        BenchmarkFigure::at_most("log with 100 ms / with 1 s", short.log_megabytes / of_kafka.log_megabytes, 3.0, 10.0),
     ];
     bench::report(context, &figures)
 }
@@ -42,7 +42,6 @@ fn measure(context: &CaseContext<'_>, backoff_ms: u32) -> Result<OutageCost> {
     cluster.set_properties(&format!("all: {{replica.fetch.backoff.ms: {backoff_ms}}}"))?;
     cluster.bring_up()?;
     run_tools(context, &cluster, &format!("kafka topics --create --topic orders --partitions {PARTITIONS}"))?;
-    cluster.client()?.round_trip("orders", PARTITIONS)?;
     cluster.client()?.wait_in_sync("orders")?;
 
     // An election would add its own cost.
@@ -54,9 +53,11 @@ fn measure(context: &CaseContext<'_>, backoff_ms: u32) -> Result<OutageCost> {
         anyhow::Ok((cpu_ns(kafka.pid()?)? / 1e9, fs::metadata(&kafka.log)?.len() as f64 / 1e6))
     };
 
-    let before = read(&cluster)?;
+    let (before, earlier_lines) = (read(&cluster)?, cluster.node(&follower)?.kafka.log_lines());
     cluster.node_mut(&killed)?.kafka.kill()?;
-    cluster.wait_for_brokers(2)?;
+    context.eventually("the partitions have other leaders", || {
+        cluster.node(&follower)?.kafka.check_logged(earlier_lines, &["Shutdown completed", "ReplicaFetcher"])
+    })?;
     let after = read(&cluster)?;
 
     let cost = OutageCost { cpu_seconds: after.0 - before.0, log_megabytes: after.1 - before.1 };

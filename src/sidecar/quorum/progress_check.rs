@@ -43,7 +43,7 @@ struct ProgressReport {
 }
 
 /// How long a broker may be silent or a replica stand still, without the extra time. After an error, a healthy follower pauses
-/// for a second (`replica.fetch.backoff.ms`).
+/// for up to a second (`replica.fetch.backoff.ms`).
 const STALL_TIME: Duration = Duration::from_secs(2);
 
 impl ProgressCheck {

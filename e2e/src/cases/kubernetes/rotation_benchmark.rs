@@ -69,10 +69,13 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
         own_rotation.measure(kafka, &ROTATE_TO_OWN_CA)?;
     }
 
+    let with_long_backoff = rotate_with_long_backoff(kafka)?;
+
     for (command, cost) in [
         ("renew --all", &renewal),
         ("rotate-ca", &rotation),
         ("rotate-ca, own CA", &own_rotation),
+        ("rotate-ca, own CA, backoff of 1 s", &with_long_backoff),
         ("restart", &restart),
     ] {
         cost.report(kafka, command);
@@ -84,9 +87,31 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
         BenchmarkFigure::at_least("renew --all, times faster", restart.median() / renewal.median(), 80.0, 10.0),
         BenchmarkFigure::at_least("rotate-ca, times faster", 3.0 * restart.median() / rotation.median(), 30.0, 5.0),
         BenchmarkFigure::at_least("own CA, times faster", 3.0 * restart.median() / own_rotation.median(), 30.0, 5.0),
+        BenchmarkFigure::at_most(
+            "pause / pause with a backoff of 1 s",
+            own_rotation.slowest_ms as f64 / with_long_backoff.slowest_ms as f64,
+            0.5,
+            1.0,
+        ),
         BenchmarkFigure::at_most("changes of leaders without restarts", changes as f64, 0.0, 0.0),
     ];
     bench::report(kafka.context, &figures)
+}
+
+/// With Kafka's default for `replica.fetch.backoff.ms`.
+fn rotate_with_long_backoff(kafka: &KafkaPods<'_>) -> Result<CommandCost> {
+    kafka.upgrade_chart(&["settings: {properties: {all: {replica.fetch.backoff.ms: 1000}}}"])?;
+    for set in kafka.kubectl(&["get", "statefulsets", "-o", "name"])?.lines() {
+        kafka.kubectl(&["rollout", "status", set, "--timeout", "15m"])?;
+    }
+
+    let mut cost = CommandCost::default();
+    for _ in 0..ROUNDS {
+        prepare_round(kafka)?;
+        store_new_ca(kafka)?;
+        cost.measure(kafka, &ROTATE_TO_OWN_CA)?;
+    }
+    Ok(cost)
 }
 
 /// In a new cluster, a partition can need ten seconds for its first record. The later ones queue behind it.
