@@ -94,7 +94,7 @@ pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
 pub(crate) use model::EXAMPLE_HOST_IP;
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
-pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings};
+pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings, pool_token_defects};
 pub use parse::{max_memory_bytes, parse_known_settings, parse_settings, settings_schema};
 pub use password_references::{
     has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, placeholders_of_other_roles,

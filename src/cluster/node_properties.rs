@@ -128,6 +128,17 @@ pub(crate) fn pool_refusals(
     }
 }
 
+/// Only the defects of its listeners for OAuth.
+pub(crate) fn pool_token_defects(
+    cluster: &Cluster,
+    pool: &Pool,
+    namespace: &str,
+    variable_lines: Vec<PropertyLine>,
+) -> Vec<String> {
+    let checked = check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties).and_then(Result::ok);
+    checked.map_or_else(Vec::new, |checked| token_rules::token_defects(cluster.kafka_version, &checked.properties))
+}
+
 /// `None` if the pool has no node, or too many lines.
 fn check_pool(
     cluster: &Cluster,

@@ -51,6 +51,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
 
     warnings.extend(inject::stateful_set_warnings(object, namespace, &cluster, config)?);
     if let Some((old, pool)) = old_template.zip(pool) {
+        variables::check_tokens([old, template], &cluster, pool, namespace)?;
         warnings.extend(variables::check_retention(old, template, &cluster, pool)?);
     }
     Ok(InjectionPlan { operations, warnings })

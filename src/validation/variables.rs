@@ -71,7 +71,27 @@ pub(crate) fn check_retention(
     Ok(warnings)
 }
 
-/// Refuses such a variable in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
+/// Refuses a change of the variables with which a listener for OAuth would reject all tokens, or keep the pod from starting.
+pub(crate) fn check_tokens(
+    templates: [&Value; 2],
+    cluster: &Cluster,
+    pool: &Pool,
+    namespace: &str,
+) -> Result<(), InjectionRefusal> {
+    let [before, now] = templates.map(|template| variable_lines(template, cluster));
+    if before == now || is_newly_accepted(Reason::PropertiesInvalid, templates) {
+        return Ok(());
+    }
+
+    let [known, defects] = [before, now].map(|lines| cluster::pool_token_defects(cluster, pool, namespace, lines));
+    let Some(defect) = defects.iter().find(|defect| !known.contains(defect)) else { return Ok(()) };
+    let message = format!(
+        "{defect}. If a file or envFrom has it, give the pod template the annotation {ACCEPT_ANNOTATION}: PropertiesInvalid"
+    );
+    Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
+}
+
+/// Refuses a misspelt variable for records in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
 /// it once they have formed the cluster.
 pub(crate) fn check_new(template: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
     let findings = cluster::added_misspellings(&[], &variable_lines(template, cluster), cluster.kafka_version);

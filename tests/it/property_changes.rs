@@ -253,3 +253,22 @@ async fn change_may_not_leave_tokens_unverified() {
     // A file of the pods may have had the keys all along.
     commit(&settings("4.2.2", &[handler]), &settings("4.3.1", &[handler])).await.unwrap();
 }
+
+#[tokio::test]
+async fn variable_with_the_keys_for_tokens_may_not_go() {
+    let objects = FakeApiObjects::default();
+    let settings = "kafkaVersion: 4.3.1\nlisteners: [{name: CONTROLLER, port: 9093, for: [controllers]}, \
+        {name: INTERNAL, port: 9091, for: [brokers]}, \
+        {name: T, port: 9098, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [OAUTHBEARER]}]";
+    objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(settings));
+    let (mut with_keys, mut without) = (set_with_variable(), set_with_variable());
+    let keys = json!({"name": "KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL", "value": "file:/keys"});
+    with_keys["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap().push(keys);
+
+    update_beside(&objects, "statefulsets", &without, &with_keys).await.unwrap();
+    let refusal = update_beside(&objects, "statefulsets", &with_keys, &without).await.unwrap_err();
+    assert!(refusal.contains("rejects all OAUTHBEARER tokens"), "{refusal}");
+
+    without["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("PropertiesInvalid");
+    update_beside(&objects, "statefulsets", &with_keys, &without).await.unwrap();
+}
