@@ -46,7 +46,8 @@ pub(super) fn from_4d037e3(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     upgrade_chart(&reader)?;
     reader.follow(&format!("{GUIDE}#Restart the pods"))?;
-    state.expect_unchanged(kafka, "the upgrade")?;
+    let upgraded = state.with_changed("replica.fetch.backoff.ms=1000", "replica.fetch.backoff.ms=100");
+    upgraded.expect_unchanged(kafka, "apart from the fetchers' backoff, the upgrade")?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     expect_revoked(kafka, "the new agents")?;
     refuse_bad_properties(&reader)?;
