@@ -28,6 +28,10 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let healthy = expect_healthy(context, &cluster, &["--all"])?;
     context.verify("the output for a healthy cluster is one line", healthy.stdout.lines().count() == 1)?;
     expect_healthy(context, &cluster, &["--pod-name", "demo-2"])?;
+
+    // The stand-in for the API server has no record of the cluster.
+    expect_first_from_outside(context, &cluster, "warning  settings  ClusterNotMarkedFormed")?;
+    cluster.set_formed()?;
     let advice = expect_first_from_outside(context, &cluster, "warning  topics  PartitionsNotReplicated")?;
     context.verify_observed("the plugin has no other finding", advice.contains("1 finding: "), advice)?;
 
