@@ -37,7 +37,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
     let logs_to_console = profile.is_some_and(|profile| needs_console_log(kafka, profile));
     let has_console_log = server_options::add(kafka, run_folder, logs_to_console, key_urls);
     let levels = LEVEL_VARIABLES.into_iter().find(|name| has_named(kafka.list("env"), name));
-    if let Some(variable) = levels.filter(|_| !has_console_log) {
+    if !has_console_log && let Some(variable) = levels {
         kafka.patch.warnings.push(format!(
             "container {}: {variable} has no effect, because Kafka has another configuration of log4j; want the levels \
              there, or KAFKA_LOG4J_OPTS with {}",

@@ -48,7 +48,7 @@ pub(crate) fn add(
     let was_selected = has_option(kafka, &format!("{run_folder}/log4j"));
     // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
     let may_have_own = has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty();
-    let for_keys = allowing_option(kafka, key_urls).filter(|_| !may_have_own);
+    let for_keys = if may_have_own { None } else { allowing_option(kafka, key_urls) };
     if for_keys.is_none() && !key_urls.is_empty() {
         kafka.patch.warnings.push(format!(
             "Kafka will not start with {}; want {ALLOWED_URLS_OPTION}<that address> in the variable KAFKA_OPTS",

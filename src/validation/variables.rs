@@ -94,8 +94,12 @@ pub(crate) fn check_tokens(
 /// Refuses a misspelt variable for records in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
 /// it once they have formed the cluster.
 pub(crate) fn check_new(template: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    if cluster.formed {
+        return Ok(());
+    }
+
     let findings = cluster::added_misspellings(&[], &variable_lines(template, cluster), cluster.kafka_version);
-    findings.into_iter().find(|_| !cluster.formed).map_or(Ok(()), |finding| Err(finding.into()))
+    findings.into_iter().next().map_or(Ok(()), |finding| Err(finding.into()))
 }
 
 /// An annotation that was left behind must not admit the next loss of records.

@@ -45,7 +45,8 @@ pub fn log_levels(environment: &BTreeMap<String, String>) -> Vec<(String, String
 pub(super) fn parse_levels(variable: &str, value: &str) -> Option<Vec<(String, String)>> {
     let parse = |entry: &str| {
         let (logger, level) = if variable == ROOT_LEVEL_VARIABLE { (ROOT, entry) } else { entry.split_once('=')? };
-        let (logger, level) = (logger.trim(), level.trim().to_uppercase());
+        let logger = logger.trim();
+        let level = level.trim().to_uppercase();
         let is_name = !logger.is_empty() && logger.chars().all(|c| c.is_ascii_alphanumeric() || "._$-".contains(c));
         (is_name && LEVELS.contains(&level.as_str())).then(|| (logger.to_owned(), level))
     };

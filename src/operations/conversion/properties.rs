@@ -68,7 +68,10 @@ impl FormerProperties {
             if let Err(problem) = properties.add(key, statements, may_ignore_variables) {
                 causes.push(format!("{key} {problem} in the variable {variable} of Kafka's container"));
             }
-            if let Some(hidden) = hidden_unit(key, &by_key).filter(|_| may_ignore_variables && is_critical(key)) {
+            if may_ignore_variables
+                && is_critical(key)
+                && let Some(hidden) = hidden_unit(key, &by_key)
+            {
                 causes.push(format!(
                     "the variable {variable} may have had no effect, and would hide {hidden} of a script or file; remove one"
                 ));
