@@ -81,7 +81,7 @@ struct AgentRequest<'a> {
 /// The response has one [`BoundedText`]. The webhook reads it from the pods of all tenants, and has little memory.
 const MAX_REMOVAL_BYTES: usize = 4096;
 
-/// About ten messages, which an agent of 0.8.0 writes twice, and the brokers of a rack.
+/// Twice the size of ten messages and the brokers of a rack.
 const MAX_STOP_REPORT_BYTES: usize = 32 * 1024;
 
 /// An agent needs 3 s to find a follower that copies nothing, and 13 s for a single partition.

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 /// The first release with whose agents this one works.
-pub const OLDEST_SUPPORTED_RELEASE: &str = "0.8.0";
+pub const OLDEST_SUPPORTED_RELEASE: &str = "0.9.0";
 
 /// A version without a number is not supported.
 pub fn is_supported_release(version: &str) -> bool {

@@ -45,14 +45,14 @@ pub const LASTING_START_REFUSALS: [Reason; 3] =
 /// See [`is_refusal_of_newer_key`].
 pub(super) const UNKNOWN_KEY: &str = "unknown key";
 
-/// Whether the agent refuses the settings for a key or a variable in braces that may be newer than its release. The agent of the next pod decides
+/// Whether the agent refuses the settings for a key that may be newer than its release. The agent of the next pod decides
 /// about that key, and the webhook has its parser. Released agents report this cause only in their message.
 pub fn is_refusal_of_newer_key(agent_version: &str, message: &str) -> bool {
     compare_with_own_release(agent_version) == Some(Ordering::Less) && names_unknown_key(message)
 }
 
 pub(super) fn names_unknown_key(message: &str) -> bool {
-    message.contains(UNKNOWN_KEY) || message.contains("is unknown in braces")
+    message.contains(UNKNOWN_KEY)
 }
 
 impl NodeHealth {

@@ -19,8 +19,7 @@ use crate::state::LogEnds;
 #[error("{0}")]
 pub struct DocumentError(String);
 
-/// Fifty events and fifty orders with the longest messages in four-byte characters take 500 KB from an agent of
-/// 0.8.0, which writes each message twice; certificates the rest.
+/// Fifty events and fifty orders with the longest messages in four-byte characters take 250 KB; certificates the rest.
 pub const MAX_BYTES: usize = 1024 * 1024;
 
 /// What a client needs from the output of [`render_stop`] and [`render_removal`].

@@ -41,7 +41,7 @@ pub(crate) fn cluster_of_signer() -> FakeCluster {
     for pod in ["events-0", "events-1"] {
         let mut snapshot = snapshot_of(&proxied, pod);
         snapshot.certificates[0].trust.anchors = vec![AnchorSnapshot::new(ca.certificate())];
-        snapshot.agent.version = BoundedText::new("0.8.0");
+        snapshot.agent.version = BoundedText::new("0.9.0");
         set_agent_status(&proxied, &snapshot);
         let not_found = (404, json!({"reason": "PathNotFound", "message": "no such path"}));
         proxied.agents.lock().unwrap().get_mut(pod).unwrap().insert("/v1/clients", not_found);
@@ -85,7 +85,7 @@ fn agent_of_an_unsupported_release_is_refused_with_the_step() {
         proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/status", (200, status));
     };
     for (version, want) in [
-        (json!("0.7.0"), "events-1 has the agent 0.7.0; want 0.8.0 or later"),
+        (json!("0.8.0"), "events-1 has the agent 0.8.0; want 0.9.0 or later"),
         (json!("unknown"), "events-1 has the agent unknown"),
         (json!([]), "events-1 has an agent whose status cannot be read"),
     ] {
@@ -99,7 +99,7 @@ fn agent_of_an_unsupported_release_is_refused_with_the_step() {
     assert_eq!(proxied.objects.get(SECRET), secret);
 
     // A restart is the way out, so it has no such check.
-    set_version(json!("0.7.0"));
+    set_version(json!("0.8.0"));
     let restarted = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run events-1");
     assert_eq!(restarted.0, 0, "{restarted:?}");
     set_version(json!("0.10.0"));

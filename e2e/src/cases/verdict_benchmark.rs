@@ -84,10 +84,10 @@ impl<'a> VerdictBenchmark<'a> {
     /// The requests of the three Kafkas add up to the machine's cores, so a sidecar gets no more than its own request.
     fn start(context: &'a CaseContext<'a>) -> Result<Self> {
         let testbed = context.testbed;
-        let earlier = EarlierRelease::release_binary(&testbed.cache, "4d037e32", &context.folder.join("build.log"))?;
+        let earlier = EarlierRelease::release_binary(&testbed.cache, "c907f84f", &context.folder.join("build.log"))?;
         let spec = ClusterSpec::new("4.4.0", NodeLayout::Combined);
         let mut cluster = TestCluster::of_binary(testbed, &context.folder, &spec, earlier.clone())?;
-        let binaries = [("0.8.0", earlier), (env!("CARGO_PKG_VERSION"), testbed.release_binary()?)];
+        let binaries = [("0.9.0", earlier), (env!("CARGO_PKG_VERSION"), testbed.release_binary()?)];
         cluster.edit_settings(|text| text.replace("last: 253}", "last: 2}"))?;
         cluster.bring_up()?;
 

@@ -36,10 +36,6 @@ impl EffectiveState {
         Ok(())
     }
 
-    pub(super) fn with_changed(&self, from: &str, to: &str) -> Self {
-        Self(self.0.iter().map(|line| line.replace(from, to)).collect())
-    }
-
     pub(super) fn expect_unchanged(&self, kafka: &KafkaPods<'_>, step: &str) -> Result<()> {
         let differences = &Self::read(kafka)?.0 ^ &self.0;
         let claim = format!("{step} changes none of {} configs and ACLs", self.0.len());

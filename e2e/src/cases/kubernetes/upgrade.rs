@@ -30,24 +30,22 @@ const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
 /// Follows the guide and its rollback, in a cluster with ACLs and with dynamic configs of the old agents and of a person.
-/// Its stored settings have `renewAtPercent`.
-pub(super) fn from_4d037e3(kafka: &mut KafkaPods<'_>) -> Result<()> {
+pub(super) fn from_c907f84(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    let ca = start_with_revocation(kafka, &reader, "4d037e32")?;
+    let ca = start_with_revocation(kafka, &reader, "c907f84f")?;
     let state = use_live_properties(kafka, &reader)?;
 
     reader.follow(&format!("{GUIDE}#2. Upgrade webhook and signer"))?;
     expect_guard(kafka, "true")?;
     expect_renewals(kafka, &ca, "the new signer and the old agents")?;
 
-    upgrade_one_agent(kafka, &reader)?;
+    upgrade_one_agent(kafka)?;
     expect_renewals(kafka, &ca, "the new signer and agents of both releases")?;
     revoke_beside_old_agents(kafka)?;
 
     upgrade_chart(&reader)?;
     reader.follow(&format!("{GUIDE}#Restart the pods"))?;
-    let upgraded = state.with_changed("replica.fetch.backoff.ms=1000", "replica.fetch.backoff.ms=100");
-    upgraded.expect_unchanged(kafka, "apart from the fetchers' backoff, the upgrade")?;
+    state.expect_unchanged(kafka, "the upgrade")?;
     expect_renewals(kafka, &ca, "the new signer and the new agents")?;
     expect_revoked(kafka, "the new agents")?;
     refuse_bad_properties(&reader)?;
@@ -55,7 +53,7 @@ pub(super) fn from_4d037e3(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let ca = begin_second_own_ca(kafka)?;
     let template = || kafka.field("statefulset", "events", "{.metadata.uid} {.spec.template}");
     let new_template = template()?;
-    reader.follow(&format!("{GUIDE}#Back to 0.8.0"))?;
+    reader.follow(&format!("{GUIDE}#Back to 0.9.0"))?;
     kafka.context.verify("a change between the two charts restarts no pod", template()? == new_template)?;
 
     reader.follow_text(&start_of_earlier_release()?)?;
@@ -71,9 +69,7 @@ pub(super) fn from_4d037e3(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run("kubectl get secrets -n kraftlet-ca\n", &format!("{}.events", kafka.namespace))
 }
 
-/// The new webhook, `init` and sidecar all read the stored key.
-fn upgrade_one_agent(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    reader.run("kubectl get configmap events -o yaml\n", "renewAtPercent: 60")?;
+fn upgrade_one_agent(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.expect_plugin_succeeds(&["restart", "events-0"])?;
 
     let path = "-o=jsonpath={.items[*].spec.initContainers[-1].image}";
@@ -82,11 +78,8 @@ fn upgrade_one_agent(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<(
     kafka.context.verify_observed("agents of both releases run", images.split_whitespace().eq(want), &images)
 }
 
-/// With the step of the changelog. The renamed key makes a rolling update replace the other agents.
 fn upgrade_chart(reader: &PageReader<'_>) -> Result<()> {
     reader.run("helm get values events -o yaml > values.yaml\n", "")?;
-    reader.run("! helm upgrade events manifests/kafka -f values.yaml\n", "renewAtPercent")?;
-    reader.run("sed -i 's/renewAtPercent: 60/renewBeforePercentage: 40/' values.yaml\n", "")?;
     reader.follow(&format!("{GUIDE}#Upgrade the chart"))
 }
 
@@ -157,10 +150,7 @@ fn start_old_charts(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     create_volumes(kafka)?;
     let values = json!({
         "image": {"repository": "localhost/apache/kafka", "pullPolicy": "Never"},
-        "settings": {
-            "clients": {"allow": [{"namespace": kafka.namespace, "serviceAccount": APPLICATION}]},
-            "certificates": {"node": {"renewAtPercent": 60}},
-        },
+        "settings": {"clients": {"allow": [{"namespace": kafka.namespace, "serviceAccount": APPLICATION}]}},
     });
     fs::write(reader.folder.join("values.json"), values.to_string())?;
     let commands = format!(
