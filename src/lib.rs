@@ -125,7 +125,8 @@
 //!    after its cluster is uninstalled (`src/operations/life`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
-//!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`).
+//!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`), and
+//!    so does a broker whose settings lack a directory (`src/node/disk_note.rs`).
 //! 4. Keys and passwords are never logged, and never on a command line. `init` moves passwords from `server.properties` to
 //!    a file of their own. The exception is a value that also refers to a config provider: it stays, with any password in
 //!    it (`src/cluster/server_properties.rs`).
@@ -160,12 +161,20 @@
 //!    the pool of its StatefulSet. The pool has the roles, and gives the node id for the ordinal.
 //!    [`cluster::node_properties()`] builds and checks the lines of `server.properties`.
 //! 2. `check_unlocked` refuses a disk that Kafka holds. After the recovery of a quorum, `NodeRecovery::prepare` may move
-//!    the metadata log aside. Then `InitPlanner::plan` in `src/init/plan.rs` observes the log directories,
-//!    refuses records in a cluster that is not marked as formed (`src/init/formed_mark.rs`), and gets the certificates.
+//!    the metadata log aside. Then `InitPlanner::plan` in `src/init/plan.rs` observes the log directories.
+//!    [`node::check_without_peers`] has all refusals that need no other node, also for `explain` and `doctor`.
+//!    `src/init/formed_mark.rs` asks the other agents for a disk that was taken for a new one. The certificates follow.
 //! 3. `plan` in `src/init/storage.rs` queries the other nodes if a disk is empty. [`storage::plan_storage`] then decides for
 //!    each directory: keep it, format it, skip a broken disk, or refuse. `check_broker_disk` and `check_outdated_disk` can
 //!    still refuse that plan.
 //! 4. [`base::disk::apply`] writes the stores and the properties, and formats the directories last.
+//!
+//! Two functions answer whether the cluster has formed:
+//!
+//! | function | sources | readers |
+//! |---|---|---|
+//! | [`Cluster::is_formed`](cluster::Cluster::is_formed) | the settings, the webhook's record, a recorded recovery | the checks of webhook, plugin and agent |
+//! | [`storage::is_new_cluster`] | that, the other nodes, and this node's disks | the storage plan, and through it the rest of `init` |
 //!
 //! # From a due certificate to a verified reload
 //!

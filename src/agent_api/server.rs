@@ -186,9 +186,11 @@ async fn route_response(
         Ok(HttpRoute::Recovery) => recovery_response(&server.context.recovery_calls, body).await,
         Ok(HttpRoute::Page) => page_response(&snapshot_for(&server, source)),
         Ok(HttpRoute::Status) => json_response(StatusCode::OK, &*snapshot_for(&server, source)),
-        Ok(HttpRoute::PeerStatus) => {
-            response(StatusCode::OK, "application/json", health::render_peer_status(&snapshots.borrow()))
-        }
+        Ok(HttpRoute::PeerStatus) => response(
+            StatusCode::OK,
+            "application/json",
+            health::render_peer_status(&snapshots.borrow(), SystemTime::now()),
+        ),
         Ok(HttpRoute::LogEnds) => {
             response(StatusCode::OK, "application/json", health::render_log_ends(&snapshots.borrow()))
         }

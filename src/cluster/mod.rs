@@ -18,6 +18,7 @@ mod certificate;
 mod client_policy;
 mod client_rights;
 mod identity;
+mod accepted_loss;
 mod model;
 mod certificate_names;
 mod property_line;
@@ -51,6 +52,7 @@ mod image;
 mod pool_size;
 mod change;
 
+pub use accepted_loss::AcceptedLoss;
 pub use access_rules::{broker_lines, ineffective_right};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};

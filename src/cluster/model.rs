@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::slice;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::base::{Reason, ReportedError};
+use crate::cluster::accepted_loss::AcceptedLoss;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
@@ -54,9 +56,8 @@ pub struct Cluster {
     pub cluster_domain: String,
     /// The Service of the ready brokers.
     pub bootstrap_service: Option<String>,
-    /// Whether the quorum has had a leader, according to the settings or the record.
-    pub formed: bool,
-    pub format_empty_disk_of: Vec<String>,
+    pub(super) formed: FormedMark,
+    pub format_empty_disk_of: Vec<AcceptedLoss>,
     pub membership: MembershipSettings,
     pub authorizer: Authorizer,
     pub super_users: Vec<String>,
@@ -66,6 +67,14 @@ pub struct Cluster {
     pub strict_properties: bool,
     pub reload: ReloadSetting,
     pub agent: AgentSettings,
+}
+
+/// Whether the quorum has had a leader. The settings alone can only show that it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FormedMark {
+    Formed,
+    NotFormed,
+    RecordNotRead,
 }
 
 /// How the nodes find the voters of the quorum.
@@ -123,9 +132,9 @@ impl Cluster {
     /// The cluster with the values of its record. Settings with a `clusterId` only take `formed`, and only from a record
     /// with that id: another id under the same name is another cluster.
     pub fn with_identity(mut self, identity: ClusterIdentity) -> Result<Self, ReportedError> {
+        self.set_mark_of(Some(&identity));
         if let Some(own_id) = &self.cluster_id {
             if *own_id == identity.cluster_id {
-                self.formed |= identity.formed;
                 self.identity = Some(identity);
             }
             return Ok(self);
@@ -145,15 +154,41 @@ impl Cluster {
             self.quorum = QuorumVoters::Dynamic(identity.initial_controllers.clone());
         }
         self.cluster_id = Some(identity.cluster_id.clone());
-        self.formed = identity.formed;
         self.identity = Some(identity);
         Ok(self)
+    }
+
+    /// Takes only the mark from the record, which is `None` if it does not exist.
+    pub fn set_mark_of(&mut self, record: Option<&ClusterIdentity>) {
+        let is_own = |record: &ClusterIdentity| self.cluster_id.as_ref().is_none_or(|id| *id == record.cluster_id);
+        let is_formed = self.is_formed() || record.is_some_and(|record| record.formed && is_own(record));
+        self.formed = if is_formed { FormedMark::Formed } else { FormedMark::NotFormed };
+    }
+
+    /// Only a cluster that has formed can have recovered its quorum.
+    pub fn set_recovered(&mut self) {
+        self.formed = FormedMark::Formed;
+    }
+
+    /// Whether the quorum is known to have had a leader. A program that can read the record does that first.
+    pub fn is_formed(&self) -> bool {
+        self.formed == FormedMark::Formed
+    }
+
+    /// Whether the record could still change [`Self::is_formed`].
+    pub fn needs_record(&self) -> bool {
+        self.formed == FormedMark::RecordNotRead
+    }
+
+    /// Whether `storage.formatEmptyDiskOf` has an entry for this pod that holds now.
+    pub fn accepts_loss_of(&self, pod: &str, now: SystemTime) -> bool {
+        self.format_empty_disk_of.iter().any(|entry| entry.pod == pod && entry.holds_at(now))
     }
 
     /// Whether a node with an empty disk would take this cluster for a new one, and so could erase the other replicas.
     /// Without a `clusterId` the webhook admits no pod before it has updated the record.
     pub fn lacks_formed_mark(&self) -> bool {
-        self.has_own_id && !self.formed && !self.is_single_node()
+        self.has_own_id && !self.is_formed() && !self.is_single_node()
     }
 
     pub fn is_single_node(&self) -> bool {

@@ -312,7 +312,8 @@ pub(crate) struct StorageSettings {
     /// The metadata log directory; by default the first of `logDirs`. Only a new cluster can choose it: the log of an
     /// existing node cannot move.
     pub metadata_log_dir: Option<String>,
-    /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost. For one start only.
+    /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost, each with the
+    /// current time: `events-0@2027-01-05T14:00:00Z`. An entry lapses a day after that time. A name alone has no effect.
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub format_empty_disk_of: Vec<String>,
 }

@@ -5,19 +5,20 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use crate::base::yaml::YamlNode;
+use crate::cluster::accepted_loss::AcceptedLoss;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
 use crate::cluster::client_settings::ClientFinding;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
-use crate::cluster::model::{Cluster, QuorumVoters, Templates};
+use crate::cluster::model::{Cluster, FormedMark, QuorumVoters, Templates};
 use crate::cluster::pool::{MAX_REPLICAS, Pool, end_before_next_pool};
 use crate::cluster::property_keys;
 use crate::cluster::settings::{Authorizer, ClusterSettings, MembershipMode, QuorumKind};
 use crate::cluster::template::Template;
 use crate::kafka::{ClusterId, DirectoryId, KafkaVersion, MetadataVersion, NodeId};
-use crate::kubernetes::{PodName, is_dns_name};
+use crate::kubernetes::is_dns_name;
 
 const DEFAULT_LISTENERS_HINT: &str = ". `listeners` replaces the defaults, so also list {name: CONTROLLER, port: 9093, \
     for: [controllers]} and {name: INTERNAL, port: 9091, for: [brokers]}";
@@ -61,7 +62,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             namespace: settings.namespace,
             cluster_domain: settings.cluster_domain,
             bootstrap_service: settings.bootstrap_service,
-            formed: settings.formed,
+            formed: if settings.formed { FormedMark::Formed } else { FormedMark::RecordNotRead },
             membership: settings.membership,
             authorizer: settings.authorizer,
             super_users: settings.super_users,
@@ -71,7 +72,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             strict_properties: settings.strict_properties,
             reload: settings.reload,
             agent: settings.agent,
-            format_empty_disk_of: settings.storage.format_empty_disk_of,
+            format_empty_disk_of: settings.storage.format_empty_disk_of.iter().flat_map(|text| text.parse()).collect(),
         }),
         _ => Err(findings),
     }
@@ -321,7 +322,7 @@ impl SettingsValidator<'_> {
             }
         }
         for (index, pod) in settings.storage.format_empty_disk_of.iter().enumerate() {
-            self.parse::<PodName>(&["storage", "formatEmptyDiskOf", &index.to_string()], pod);
+            self.parse::<AcceptedLoss>(&["storage", "formatEmptyDiskOf", &index.to_string()], pod);
         }
         for (index, principal) in settings.super_users.iter().enumerate() {
             // StandardAuthorizer splits super.users at ';', because a distinguished name contains commas.

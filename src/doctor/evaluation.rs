@@ -6,7 +6,7 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::ClusterNode;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport};
 use crate::doctor::checks::engine::EngineReport;
-use crate::doctor::checks::{agents, clock, disk, engine, formation, listeners, properties, quorum, stores};
+use crate::doctor::checks::{agents, clock, disk, engine, listeners, properties, quorum, stores};
 use crate::doctor::explanation;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
@@ -35,9 +35,6 @@ impl ClusterObservation<'_> {
 
         self.check_quorum(&nodes.all, &mut report);
         report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
-        if self.node_files.first().is_some_and(|local| local.inputs.cluster.lacks_formed_mark()) {
-            report.all.extend(formation::check_unmarked_cluster(true, &agents::snapshots(&self.agents)));
-        }
 
         explanation::explain(&mut report, &self.agents, None, now);
         report

@@ -4,7 +4,7 @@
 
 use std::time::SystemTime;
 
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::Reason;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
 use crate::program::CommandError;
@@ -63,13 +63,12 @@ fn refusals(mounted: &NodeInputs, accepted: Option<&NodeInputs>) -> Result<Vec<D
     let storage = CheckedObject::of_pod(DoctorArea::Disk, &pod, "storage");
     let mut findings = Vec::new();
     for refusal in node::storage_refusals(mounted)? {
-        let cause = format!("this pod cannot start again: {}", error_chain(&refusal));
-        findings.push(storage.critical(refusal.reason(), cause).with_next(NextCommand::Explain));
-    }
-    // The next pod may have a variable that this one lacks.
-    if let Err(refusal) = node::RetentionNote::check(mounted) {
-        let cause = format!("the next pod starts only if it has a new variable or file: {}", refusal.message());
-        findings.push(storage.warning(refusal.reason(), cause).with_next(NextCommand::Explain));
+        let finding = if refusal.is_refusal() {
+            storage.critical(refusal.reason, format!("this pod cannot start again: {refusal}"))
+        } else {
+            storage.warning(refusal.reason, refusal.message)
+        };
+        findings.push(finding.with_next(NextCommand::Explain));
     }
     let started_with = &accepted.unwrap_or(mounted).cluster;
     let source = CheckedObject::of_pod(DoctorArea::Files, &pod, "mounted certificate");

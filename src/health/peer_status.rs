@@ -3,6 +3,8 @@
 //! A peer may have another release. Each part is parsed alone, so that no other key or value can hide it. If a peer's
 //! announced stop were missed, two nodes could stop at the same time during an upgrade.
 
+use std::time::{Duration, SystemTime};
+
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -70,11 +72,15 @@ pub struct FormationReport {
     pub has_leader: bool,
     /// Also true if the agent has started without a leader, and its disk or its settings show that there was one.
     pub has_formed: bool,
+    /// Since its disk was formatted as that of a new cluster. An age does not depend on the difference of two clocks.
+    pub new_disk_age: Option<Duration>,
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct FormationFields {
     node: ClusterIdField,
+    new_disk_age_ms: Option<u64>,
     quorum: Option<LeaderField>,
 }
 
@@ -169,13 +175,15 @@ const MAX_AWAITED_PODS: usize = 8;
 
 /// The keys of the status document that [`parse_peer_status`] and [`parse_formation`] read. Their size does not depend on
 /// the number of brokers.
-pub fn render_peer_status(snapshot: &Snapshot) -> String {
+pub fn render_peer_status(snapshot: &Snapshot, now: SystemTime) -> String {
+    let new_disk_age = snapshot.formatted_as_new_at.and_then(|at| now.duration_since(at).ok());
     let Snapshot { node, quorum, broker, stop, peers, vitals, .. } = snapshot;
     let peers = broken_links(peers);
     let node = json!({"nodeId": node.node_id, "clusterId": node.cluster_id});
     let is_lost = snapshot.conditions.iter().any(|condition| condition.reason == Reason::MetadataLost);
     json!({
         "node": node,
+        "newDiskAgeMs": new_disk_age.and_then(|age| u64::try_from(age.as_millis()).ok()),
         "quorum": quorum,
         "broker": broker,
         "stop": stop,
@@ -189,11 +197,17 @@ pub fn render_peer_status(snapshot: &Snapshot) -> String {
 }
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
-    let FormationFields { node, quorum } = from_json_bytes(bytes)?;
+    let FormationFields { node, quorum, new_disk_age_ms } = from_json_bytes(bytes)?;
     let has_leader = quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
     let has_lost_leader =
         quorum.is_some_and(|quorum| matches!(quorum.state, QuorumState::MajorityLost | QuorumState::Leaderless));
-    Ok(FormationReport { cluster_id: node.cluster_id, has_leader, has_formed: has_leader || has_lost_leader })
+    let new_disk_age = new_disk_age_ms.map(Duration::from_millis);
+    Ok(FormationReport {
+        cluster_id: node.cluster_id,
+        has_leader,
+        has_formed: has_leader || has_lost_leader,
+        new_disk_age,
+    })
 }
 
 /// Accepts every JSON object that has the key `stop`.
@@ -284,7 +298,7 @@ mod tests {
         snapshot.peers = (0..100).map(|id| PeerLink::reached(node(id), Some([10, 0, 0, 1].into()))).collect();
         snapshot.peers[7] = failed_link(7, Reason::PeerUnreachable);
         snapshot.peers[8] = failed_link(8, Reason::KafkaNotRunning);
-        let short = render_peer_status(&snapshot);
+        let short = render_peer_status(&snapshot, snapshot.taken_at);
         let status = parse_peer_status(short.as_bytes()).unwrap();
         assert_eq!(status, parse_peer_status(json!(snapshot).to_string().as_bytes()).unwrap());
         assert_eq!((status.node_id, status.broker), (Some(node(0)), snapshot.broker));

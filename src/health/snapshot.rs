@@ -38,6 +38,9 @@ pub struct Snapshot {
     pub is_starting_or_stopping: bool,
     pub node: NodeInfo,
     pub agent: AgentInfo,
+    /// When `init` has formatted this node's disk as that of a new cluster, if it has.
+    #[serde(default, with = "json_format", skip_serializing_if = "Option::is_none")]
+    pub formatted_as_new_at: Option<SystemTime>,
     pub certificates: Vec<CertificateSnapshot>,
     pub channels: Vec<ChannelSnapshot>,
     /// When the quorum was observed last. This and the next five fields are `None` until the first observation.
@@ -418,6 +421,7 @@ impl Snapshot {
             is_starting_or_stopping: false,
             node,
             agent,
+            formatted_as_new_at: None,
             certificates: Vec::new(),
             channels: Vec::new(),
             observed_at: None,

@@ -1,22 +1,26 @@
 //! The way out if `init` refuses because the disks and the objects are of different times or installations.
+//!
+//! This file does I/O.
+
+use std::time::SystemTime;
 
 use serde_json::json;
 
 use crate::base::reporting::ShellQuoted;
 use crate::base::{Reason, Severity};
-use crate::cluster::ClusterIdentity;
+use crate::cluster::{AcceptedLoss, ClusterIdentity};
 use crate::kafka::{ClusterId, MetaProperties};
 use crate::kubernetes::CLUSTER_ANNOTATION;
 use crate::node::NodeInputs;
 use crate::program::CommandError;
 use crate::state;
 use crate::state::{RecoveryRecord, STATE_CONFIG_MAP, StateRecord};
-use crate::storage::{ClusterFormation, ObservedFile, ObservedStorage};
+use crate::storage::{ClusterFormation, DesiredStorage, ObservedFile, ObservedStorage};
 
 pub(crate) struct RefusedStart<'a> {
     pub inputs: &'a NodeInputs,
     pub found: &'a ObservedStorage,
-    pub formation: ClusterFormation,
+    pub wanted: &'a DesiredStorage,
     /// The last recovery of the quorum that the disk remembers.
     pub noted_recovery: Option<RecoveryRecord>,
 }
@@ -27,35 +31,44 @@ const REVOCATIONS_MISSING: &str = "revocations are not on the disks, so they may
 impl RefusedStart<'_> {
     pub(crate) fn notes(&self, error: &CommandError) -> Vec<String> {
         let advice = error.reasons().map(|reason| self.advice(reason)).find(|advice| !advice.is_empty());
-        advice.into_iter().flatten().map(|line| Severity::Note.label(line)).collect()
+        let mut lines = advice.unwrap_or_default();
+        if error.reasons().any(is_about_empty_disk) {
+            lines.splice(..0, self.for_own_directory());
+            lines.extend(self.for_lapsed_entry());
+        }
+        lines.into_iter().map(|line| Severity::Note.label(line)).collect()
     }
 
     fn advice(&self, reason: Reason) -> Vec<String> {
         match reason {
             Reason::LogDirClusterIdMismatch => self.for_foreign_disk(),
             Reason::LogDirNested if self.is_inside_other_cluster() => self.for_former_cluster(),
-            Reason::LogDirsChanged => self.for_former_cluster(),
+            Reason::LogDirsChanged => match self.for_own_directory() {
+                Some(advice) => vec![advice],
+                None if self.found.unused_dirs.is_empty() => Vec::new(),
+                None => self.for_former_cluster(),
+            },
             Reason::MetadataVersionTooNew => self.for_unused_disk(),
             Reason::RecoveryRecordMissing => self.for_lost_recovery(),
             Reason::RecoveryNeeded => vec![format!(
                 "if this is a restore, give the quorum its new addresses: `kubectl kraftlet recover-quorum{} --cluster {} \
                  --confirm`",
-                self.namespace_flag(),
+                self.inputs.namespace_flag(),
                 self.inputs.cluster.name
             )],
             Reason::SignerNotTrusted => vec![format!(
                 "if kraftlet was installed again after this pod was created: `kubectl delete pod {}{}`",
                 self.inputs.node.pod,
-                self.namespace_flag()
+                self.inputs.namespace_flag()
             )],
             Reason::EmptyDiskOtherControllersMissing => {
                 // Brokers drop the partitions that a new metadata log lacks.
                 let remedy = if self.inputs.cluster.is_single_node() {
-                    "to accept that committed records may be lost, add the pod to storage.formatEmptyDiskOf"
+                    format!("attach its former disk; or to accept that all records are lost, {}", self.accept_loss())
                 } else {
-                    "if a broker still has its disk, recover the quorum from it (docs/how-to/lost-quorum.md)"
+                    "if a broker still has its disk, recover the quorum from it (docs/how-to/lost-quorum.md)".to_owned()
                 };
-                [remedy.to_owned()].into_iter().chain(self.for_deleted_disks()).collect()
+                [remedy].into_iter().chain(self.for_deleted_disks()).collect()
             }
             Reason::EmptyDiskLeaderMissing | Reason::EmptyDiskPartitionsUnknown => {
                 let others = "start the other nodes; if their disks are lost too, see docs/how-to/lost-quorum.md";
@@ -71,11 +84,33 @@ impl RefusedStart<'_> {
         }
     }
 
+    fn for_own_directory(&self) -> Option<String> {
+        let own = self.found.unused_dirs.iter().find(|dir| dir.has_partitions && dir.is_of(self.wanted))?;
+        let path = own.path.display();
+        Some(format!(
+            "{path} has records of this node; to keep them, name it in storage.logDirs in place of the empty directory"
+        ))
+    }
+
+    /// The only node gets the entry in any case.
+    fn for_lapsed_entry(&self) -> Option<String> {
+        let NodeInputs { cluster, node, .. } = self.inputs;
+        let is_listed = cluster.format_empty_disk_of.iter().any(|entry| entry.pod == node.pod.to_string());
+        (is_listed && !self.inputs.is_loss_accepted() && !cluster.is_single_node()).then(|| {
+            let accept = self.accept_loss();
+            format!("the entry for this pod has no time of the last 24 hours; only to accept a loss of records now, {accept}")
+        })
+    }
+
+    fn accept_loss(&self) -> String {
+        AcceptedLoss::instruction(&self.inputs.node.pod.to_string(), SystemTime::now())
+    }
+
     fn for_foreign_disk(&self) -> Vec<String> {
         let cluster = &self.inputs.cluster;
         if cluster.has_own_id {
             let mut advice = Vec::new();
-            if !cluster.formed {
+            if !cluster.is_formed() {
                 advice = self.for_former_cluster();
             }
             let with_its_id = "do not delete the disk. If it has run with kraftlet, continue with its data: set \
@@ -87,18 +122,17 @@ impl RefusedStart<'_> {
         if self.found.has_records()
             && let Some(cluster_id) = self.foreign_id()
         {
-            let identity = json!(ClusterIdentity::of_formed_cluster(cluster_id)).to_string();
-            let command = self.command_to_store(&state::identity_key(&cluster.name), &identity);
+            let command = command_to_mark(self.inputs, cluster_id);
             advice.push(format!("do not delete the disk. If all disks are of that cluster, continue it: `{command}`"));
             advice.push(REVOCATIONS_MISSING.to_owned());
-        } else if !cluster.formed {
+        } else if !cluster.is_formed() {
             advice.push(format!("this disk has no records. Only if no disk has any: {}", self.steps_to_start_anew()));
         }
-        if cluster.formed {
+        if cluster.is_formed() {
             advice.push(format!(
                 "if the other nodes run, attach the right volume, or replace this one: `kubectl kraftlet replace {}{}`",
                 self.inputs.node.pod,
-                self.namespace_flag()
+                self.inputs.namespace_flag()
             ));
         }
         advice
@@ -111,7 +145,7 @@ impl RefusedStart<'_> {
     /// Only pods with kraftlet have the label. A StatefulSet does not replace a pod that has never been ready.
     fn for_former_cluster(&self) -> Vec<String> {
         let name = &self.inputs.cluster.name;
-        let namespace = self.namespace_flag();
+        let namespace = self.inputs.namespace_flag();
         vec![
             format!(
                 "if this StatefulSet has run without kraftlet, roll back: apply its former manifests, and run `kubectl \
@@ -124,7 +158,7 @@ impl RefusedStart<'_> {
     /// A disk that was formatted for a newer release than the image has, and on which Kafka has never started.
     fn for_unused_disk(&self) -> Vec<String> {
         let is_all_read = self.found.dirs.iter().all(|dir| dir.contents().is_some());
-        if self.formation != ClusterFormation::NeverFormed || !is_all_read || self.found.has_records() {
+        if self.wanted.formation != ClusterFormation::NeverFormed || !is_all_read || self.found.has_records() {
             return Vec::new();
         }
         vec![format!(
@@ -137,7 +171,7 @@ impl RefusedStart<'_> {
     fn for_lost_recovery(&self) -> Vec<String> {
         let Some(record) = &self.noted_recovery else { return Vec::new() };
         let key = StateRecord::Recovery.state_key(&self.inputs.cluster.name);
-        let command = self.command_to_store(&key, record.encode().trim_end());
+        let command = command_to_store(self.inputs, &key, record.encode().trim_end());
         vec![
             format!("unless another node shows a higher epoch, store its record: `{command}`"),
             REVOCATIONS_MISSING.to_owned(),
@@ -153,12 +187,13 @@ impl RefusedStart<'_> {
                 "if podManagementPolicy OrderedReady keeps the later pods from starting, run kubectl delete statefulset \
                  {}{} --cascade=orphan, which keeps pods and disks, and apply it again with podManagementPolicy Parallel",
                 node.pool.stateful_set,
-                self.namespace_flag()
+                self.inputs.namespace_flag()
             )
         })
     }
 
-    /// With a new id, `init` refuses each disk that still has records.
+    /// With a new id, `init` refuses each disk that still has records. The removal of a cluster is no advice for a node
+    /// that does not know the other disks.
     fn for_deleted_disks(&self) -> Option<String> {
         let cluster = &self.inputs.cluster;
         let remedy = if cluster.has_own_id {
@@ -166,11 +201,11 @@ impl RefusedStart<'_> {
              `kraftlet cluster-id`"
                 .to_owned()
         } else {
-            self.steps_to_start_anew()
+            let (name, flag) = (&cluster.name, self.inputs.namespace_flag());
+            format!("`kubectl kraftlet doctor{flag} --cluster {name}` checks that, and prints how to start anew")
         };
-        cluster
-            .formed
-            .then(|| format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}"))
+        let advice = format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}");
+        cluster.is_formed().then_some(advice)
     }
 
     fn foreign_id(&self) -> Option<ClusterId> {
@@ -181,22 +216,36 @@ impl RefusedStart<'_> {
         })
     }
 
-    /// Only a mounted identity shows that the ConfigMap exists.
-    fn command_to_store(&self, key: &str, text: &str) -> String {
-        let object = format!("configmap {STATE_CONFIG_MAP}{}", self.namespace_flag());
-        let patch = json!({"data": {key: text}}).to_string();
-        let command = format!("kubectl patch {object} --type merge -p {}", ShellQuoted(&patch));
-        match self.inputs.cluster.identity {
-            Some(_) => command,
-            None => format!("kubectl create {object}; {command}"),
-        }
-    }
-
     fn steps_to_start_anew(&self) -> String {
         state::steps_to_start_anew(self.inputs.node.namespace.as_deref(), &self.inputs.cluster.name)
     }
+}
 
-    fn namespace_flag(&self) -> String {
-        self.inputs.node.namespace.as_ref().map(|namespace| format!(" -n {namespace}")).unwrap_or_default()
+/// The command that records this id as that of a formed cluster.
+pub(crate) fn command_to_mark(inputs: &NodeInputs, cluster_id: ClusterId) -> String {
+    let identity = json!(ClusterIdentity::of_formed_cluster(cluster_id)).to_string();
+    command_to_store(inputs, &state::identity_key(&inputs.cluster.name), &identity)
+}
+
+/// Only a mounted identity shows that the ConfigMap exists.
+fn command_to_store(inputs: &NodeInputs, key: &str, text: &str) -> String {
+    let object = format!("configmap {STATE_CONFIG_MAP}{}", inputs.namespace_flag());
+    let patch = json!({"data": {key: text}}).to_string();
+    let command = format!("kubectl patch {object} --type merge -p {}", ShellQuoted(&patch));
+    match inputs.cluster.identity {
+        Some(_) => command,
+        None => format!("kubectl create {object}; {command}"),
     }
+}
+
+/// The refusals that `formatEmptyDiskOf` waives.
+fn is_about_empty_disk(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::EmptyDiskLeaderMissing
+            | Reason::EmptyDiskOtherControllersMissing
+            | Reason::EmptyDiskPartitionsAtRisk
+            | Reason::EmptyDiskPartitionsUnknown
+            | Reason::EmptyDiskVotersBehind
+    )
 }

@@ -13,11 +13,9 @@ use crate::base::reporting::rfc3339;
 use crate::base::{Finding, Severity, error_chain};
 use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
 use crate::init::scram_users::plan_with_scram_users;
-use crate::init::storage;
 use crate::kafka::KafkaVersion;
 use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
 use crate::program::{BOLD, CommandError, CommandOutput, GREEN, OutputFormat, RED, YELLOW};
-use crate::storage::needs_quorum_query;
 use crate::{cluster, kafka, node};
 
 /// Print every line of server.properties with its origin, the changes to the file, and the plan for the log
@@ -118,20 +116,20 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
 /// The plan for the storage without queries to other controllers: `explain` may run where it cannot reach them.
 fn describe_storage_plan(inputs: &NodeInputs) -> Result<Vec<String>, CommandError> {
     let wanted = node::required_storage(inputs)?;
-    storage::check_retention(inputs, &wanted)?;
     let found = node::observe_storage(&wanted);
+    node::check_without_peers(inputs, &wanted, &found)?;
     let ids = node::random_ids(&found)?;
-    let plan =
-        plan_with_scram_users(inputs, &wanted, |wanted| storage::plan_with_responses(wanted, &found, &[], &ids))?;
+    let plan = plan_with_scram_users(inputs, &wanted, |wanted| node::plan_with_responses(wanted, &found, &[], &ids))?;
     node::check_first_start(inputs, &plan)?;
     // `init` generates other ids.
     let without_ids = |line: String| ids.iter().fold(line, |line, id| line.replace(&id.to_string(), "<random>"));
-    let query_note = Severity::Note
-        .label("init first queries the other controllers and may wait for them; explain does not query them");
+    let query_note =
+        Severity::Note.label("init first queries the other nodes and may wait for them; explain does not query them");
     let mut lines: Vec<String> = plan.directories.iter().map(ToString::to_string).map(without_ids).collect();
     lines.extend(plan.steps.iter().map(|step| format!("  {step}")));
     lines.extend(plan.notes.iter().map(Finding::line));
-    lines.extend(needs_quorum_query(&found, &wanted).then_some(query_note));
+    lines.extend(node::static_disk_warning(inputs, &wanted).as_ref().map(Finding::line));
+    lines.extend(node::needs_peers(&wanted, &found).then_some(query_note));
     Ok(lines)
 }
 

@@ -1,55 +1,107 @@
-//! Refuses a node with records while its cluster is not marked as formed.
+//! Keeps a node with records from starting beside one that has taken the cluster for a new one, and names the ways out.
 //!
-//! Without the mark, a node with an empty disk takes a stopped cluster for a new one, and starts. If the others then start
-//! beside it, Kafka may elect its empty replicas, and they erase their own. A node with an empty disk cannot detect this
-//! state, so the nodes with records fail closed.
+//! Kafka may elect the empty replicas of that node, and the others then erase their own. It cannot detect this itself.
 //!
 //! This file does I/O.
 
-use crate::base::{Reason, Severity};
-use crate::init::storage::check_without_peers;
-use crate::node::{NodeInputs, UNMARKED_FILE, has_note, write_note};
-use crate::program::{CommandError, Exit};
-use crate::storage;
-use crate::storage::{DesiredStorage, ObservedStorage};
+use std::time::SystemTime;
 
-/// The refusal lasts for this pod. Otherwise setting the mark would start it beside the node with the empty disk.
-pub(crate) fn check(inputs: &NodeInputs, wanted: &DesiredStorage, found: &ObservedStorage) -> Result<(), CommandError> {
-    let NodeInputs { cluster, cluster_id, run_folder, .. } = inputs;
-    let cause = if cluster.lacks_formed_mark() && storage::has_metadata_records(&wanted.metadata_log_dir) {
-        // The records may be those of another cluster, and that refusal has another way out.
-        check_without_peers(inputs, wanted, found)?;
-        write_note(run_folder, UNMARKED_FILE, cluster_id);
-        "this node has metadata records, but neither the settings nor the webhook's record mark the cluster as formed"
-    } else if has_note(run_folder, UNMARKED_FILE, cluster_id) {
-        "this pod was started before the cluster was marked as formed"
-    } else {
-        return Ok(());
-    };
-    let message = format!(
-        "{cause}; a node with an empty disk may run as that of a new cluster, and would erase the replicas on this one; \
-         want all pods stopped, and only then `formed: true` in the settings"
-    );
-    Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message).with_notes(ways_out(inputs)))
+use crate::base::{Reason, Severity};
+use crate::cluster::ClusterNode;
+use crate::health::FormationReport;
+use crate::init::advice::command_to_mark;
+use crate::init::peers::PeerAgents;
+use crate::node::{NodeInputs, UNMARKED_FILE, write_note};
+use crate::program::{CommandError, Exit};
+use crate::storage::DesiredStorage;
+use crate::{program, storage};
+
+/// What the agents that respond show to a node with records.
+#[derive(Default)]
+struct RunningPeers {
+    has_leader: bool,
+    /// Those that have formatted their disks as those of a new cluster since this node's last record.
+    with_new_disk: Vec<(ClusterNode, FormationReport)>,
 }
 
-fn ways_out(NodeInputs { cluster, node, run_folder, .. }: &NodeInputs) -> Vec<String> {
-    let flag = node.namespace.as_ref().map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
-    let name = &cluster.name;
-    let mut ways = vec![
-        format!(
-            "only if the other nodes have run without a break, set it, and delete this pod: `kubectl delete pod {}{flag}`",
-            node.pod
-        ),
-        format!("otherwise stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`, and set it"),
-        "if the only controller or most of them have lost their disks, they may have formed a new quorum, which would \
-         erase this disk: give them empty disks again, and recover the quorum after the start (docs/how-to/lost-quorum.md)"
-            .to_owned(),
-        format!("then start the pods with `kubectl kraftlet start {name}{flag}`"),
-    ];
-    if node.namespace.is_none() {
-        let note = run_folder.join(UNMARKED_FILE);
+const NEW_QUORUM_ADVICE: &str = "if the only controller or most of them have lost their disks, they may have formed a new \
+    quorum, which would erase this disk: give them empty disks again, and recover the quorum after the start \
+    (docs/how-to/lost-quorum.md)";
+
+/// Silence permits the start, because all nodes of a cluster may start at the same time.
+pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
+    let peers = RunningPeers::query(inputs, wanted)?.with_new_disk;
+    if peers.is_empty() || inputs.is_loss_accepted() {
+        return Ok(());
+    }
+    let pods = Vec::from_iter(peers.iter().map(|(peer, _)| peer.pod.to_string())).join(" ");
+    let message = format!(
+        "the disk of {pods} was formatted as that of a new cluster after this node had written its records, and Kafka could \
+         elect its empty replicas; want that node stopped"
+    );
+
+    let mut ways = Vec::new();
+    if !inputs.cluster.is_formed() {
+        ways.push(format!(
+            "first mark the cluster as formed: `{}`",
+            command_to_mark(inputs, inputs.cluster_id.clone())
+        ));
+    }
+    if peers.iter().any(|(_, report)| report.has_leader) {
+        ways.extend(steps_with_stop(inputs, ""));
+    } else {
+        let flag = inputs.namespace_flag();
+        ways.push(format!(
+            "run `kubectl delete pod {pods}{flag}`; the new pod waits until the others have its records"
+        ));
+    }
+    Err(CommandError::new(Exit::Retryable, Reason::EmptyDiskTakenForNew, message).with_notes(labelled(ways)))
+}
+
+/// Makes the refusal of an unmarked cluster last for this pod, because the agent of an emptied node may not respond.
+pub(crate) fn keep_refusal(error: CommandError, inputs: &NodeInputs, wanted: &DesiredStorage) -> CommandError {
+    if error.reason() != Reason::ClusterNotMarkedFormed {
+        return error;
+    }
+    write_note(&inputs.run_folder, UNMARKED_FILE, &inputs.cluster_id);
+
+    let peers = RunningPeers::query(inputs, wanted).unwrap_or_default();
+    let mut ways = if peers.has_leader && peers.with_new_disk.is_empty() {
+        let (pod, flag) = (&inputs.node.pod, inputs.namespace_flag());
+        vec![format!("the other nodes have had a leader, so set it, and run `kubectl delete pod {pod}{flag}`")]
+    } else {
+        steps_with_stop(inputs, ", and only then set it")
+    };
+    if inputs.node.namespace.is_none() {
+        let note = inputs.run_folder.join(UNMARKED_FILE);
         ways.push(format!("outside Kubernetes, delete {} in place of the pod", note.display()));
     }
+    error.with_notes(labelled(ways))
+}
+
+impl RunningPeers {
+    fn query(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<Self, CommandError> {
+        let Some(written_at) = storage::metadata_written_at(&wanted.metadata_log_dir) else {
+            return Ok(Self::default());
+        };
+        let records_age = SystemTime::now().duration_since(written_at).unwrap_or_default();
+        let mut reports = program::block_on(Exit::Retryable, PeerAgents::new(inputs)?.reports())?;
+
+        let has_leader = reports.iter().any(|(_, report)| report.has_leader);
+        reports.retain(|(_, report)| report.new_disk_age.is_some_and(|age| age < records_age));
+        Ok(Self { has_leader, with_new_disk: reports })
+    }
+}
+
+fn steps_with_stop(inputs: &NodeInputs, after_stop: &str) -> Vec<String> {
+    let (name, flag) = (&inputs.cluster.name, inputs.namespace_flag());
+    vec![
+        format!("stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`{after_stop}"),
+        NEW_QUORUM_ADVICE.to_owned(),
+        format!("then start the pods with `kubectl kraftlet start {name}{flag}`"),
+    ]
+}
+
+fn labelled(ways: Vec<String>) -> Vec<String> {
     ways.into_iter().map(|way| Severity::Note.label(way)).collect()
 }

@@ -7,8 +7,8 @@ mod broker_queries;
 mod outdated_disk;
 mod scram_users;
 mod storage;
-mod formed_mark;
 mod advice;
+mod formed_mark;
 mod explain;
 mod jmx_exporter;
 mod run_files;
@@ -27,7 +27,7 @@ use crate::base::{Finding, Reason, disk};
 use crate::init::advice::RefusedStart;
 use crate::init::plan::{InitPlan, InitPlanner};
 use crate::init::run_files::FOLDER_MODE;
-use crate::node::{DiskOrigin, InputArgs, NodeInputs, RetentionNote, lock};
+use crate::node::{DiskNote, DiskOrigin, InputArgs, NodeInputs, RetentionNote, lock};
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, DesiredStorage, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
@@ -67,7 +67,6 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     set_ca_requirements(&mut inputs, origin.as_ref(), &wanted);
 
     let mut recovery = NodeRecovery::new(&args.inputs.settings, &inputs, origin.clone())?;
-    storage::check_retention(&inputs, &wanted).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
     recovery.prepare(&mut inputs).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
 
     let planner = InitPlanner {
@@ -82,6 +81,9 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
 
     let mut lines = summary::summary(&inputs, &plan, begun.elapsed());
     lines.extend(DiskOrigin::update(origin.as_ref(), &wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
+    lines
+        .extend(DiskNote::update(&inputs, &recovery.adjust(wanted.clone()), &plan.storage).as_ref().map(Finding::line));
+    lines.extend(node::static_disk_warning(&inputs, &wanted).as_ref().map(Finding::line));
     let warning = RetentionNote::of(&inputs).and_then(|note| note.update(&inputs.server_properties));
     lines.extend(warning.as_ref().map(Finding::line));
     Ok(lines)
@@ -128,10 +130,10 @@ fn with_advice(
     wanted: &DesiredStorage,
     recovery: &NodeRecovery,
 ) -> CommandError {
-    recovery.log_disk_report(inputs.cluster.formed, &error);
+    recovery.log_disk_report(inputs.cluster.is_formed(), &error);
 
     let found = &node::observe_storage(wanted);
-    let start = RefusedStart { inputs, found, formation: wanted.formation, noted_recovery: recovery.noted_record() };
+    let start = RefusedStart { inputs, found, wanted, noted_recovery: recovery.noted_record() };
     let notes = start.notes(&error);
     error.with_notes(notes)
 }
@@ -162,7 +164,13 @@ mod tests {
         let directory_id = DirectoryId::from_random([1; 16]).unwrap();
         let check = |outcome, want| {
             let directories = vec![PlannedLogDir { path: root.path().to_owned(), outcome }];
-            let plan = StoragePlan { steps: Vec::new(), directories, notes: Vec::new(), may_begin_log: false };
+            let plan = StoragePlan {
+                steps: Vec::new(),
+                directories,
+                notes: Vec::new(),
+                may_begin_log: false,
+                is_new_cluster: false,
+            };
             assert_eq!(check_still_unformatted(&plan).map_err(|error| error.exit()), want);
         };
         let formatted = LogDirOutcome::ToFormat { directory_id, directory_type: DirectoryType::Metadata };

@@ -18,7 +18,7 @@ pub(crate) fn check(inputs: &NodeInputs, peers: &Peers, cause: &str) -> Result<F
         return Ok(Finding::note(Reason::OutdatedDiskVerified, format!("{cause}; the cluster has no other node")));
     }
     let namespace = node.namespace.as_deref();
-    let flag = namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
+    let flag = inputs.namespace_flag();
     let recover = format!("kubectl kraftlet recover-quorum{flag} --cluster {}", cluster.name);
     let refuse = |OutdatedDiskRisk { message, evidence }| {
         let accept = state::command_to_accept_disks(namespace, &cluster.name);

@@ -9,8 +9,9 @@ use tokio::time::{Instant, sleep};
 use crate::agent_api::AgentTarget;
 use crate::base::{HasReason, Reason, error_chain};
 use crate::cluster::{ClusterNode, Listener};
+use crate::health::FormationReport;
 use crate::kafka::{ClusterId, ConnectionError, Endpoint, EndpointTls, KafkaConnection, NodeId, SaslLogin};
-use crate::node::{CheckedCertificate, NodeInputs, other_controllers, tls_client};
+use crate::node::{CheckedCertificate, NodeInputs, other_brokers, other_controllers, tls_client};
 use crate::pki::TlsClient;
 use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, Holders, QuorumQueryError, QuorumQueryResponse};
@@ -30,8 +31,13 @@ pub(crate) enum PeerTls {
 pub(crate) struct Peers {
     pub controllers: Vec<Peer>,
     pub brokers: Vec<Peer>,
-    /// The read ports of the agents of the controllers and of some brokers.
-    agents: Vec<(NodeId, AgentTarget)>,
+    agents: PeerAgents,
+}
+
+/// The read ports of the agents of the controllers and of some brokers. They need no certificate.
+#[derive(Debug)]
+pub(crate) struct PeerAgents {
+    agents: Vec<(ClusterNode, AgentTarget)>,
     cluster_id: ClusterId,
 }
 
@@ -54,6 +60,9 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// When a cluster is formed no other node runs yet, and each node may wait for this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Agents respond from memory. Each start waits so long for one whose machine is down.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The leader itself treats a voter as gone after 2 s without a fetch (`controller.quorum.fetch.timeout.ms`).
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -72,27 +81,17 @@ impl Peers {
         let broker_client = certificate.map(|certificate| tls_client(&certificate.bundle)).transpose()?;
         let broker_tls = broker_client.map(Box::new).map(PeerTls::Client);
         let brokers = endpoints(inputs, &other_brokers(inputs), listener, broker_tls.as_ref().unwrap_or(tls))?;
-        Ok(Self { controllers, brokers, agents: other_agents(inputs)?, cluster_id: inputs.cluster_id.clone() })
+        Ok(Self { controllers, brokers, agents: PeerAgents::new(inputs)? })
     }
 
     /// Whether the other nodes show that the cluster has formed.
     pub(crate) async fn formation(&self) -> ClusterFormation {
-        match tokio::join!(self.formation_by_kafka(), self.agent_of_formed_cluster()) {
-            (ClusterFormation::NeverFormed, Some(node_id)) => ClusterFormation::AgentReports(node_id),
+        let (formation, reports) = tokio::join!(self.formation_by_kafka(), self.agents.reports());
+        // An agent keeps running if only Kafka crashes, and that Kafka restarts without `init`.
+        match (formation, reports.iter().find(|(_, report)| report.has_formed)) {
+            (ClusterFormation::NeverFormed, Some((peer, _))) => ClusterFormation::AgentReports(peer.node_id),
             (formation, _) => formation,
         }
-    }
-
-    /// An agent keeps running if only Kafka crashes, and that Kafka restarts without `init`. The response is not
-    /// authenticated, because it only makes this node wait.
-    async fn agent_of_formed_cluster(&self) -> Option<NodeId> {
-        let deadline = Instant::now() + CONNECT_TIMEOUT;
-        let queries = self.agents.iter().cloned().map(|(node_id, agent)| async move {
-            Some((node_id, agent_api::fetch_formation(&agent, deadline).await.ok()?))
-        });
-        let mut reports = program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter().flatten();
-        let found = reports.find(|(_, report)| report.has_formed && report.cluster_id == self.cluster_id);
-        found.map(|(node_id, _)| node_id)
     }
 
     /// A node keeps its metadata when the leader is lost.
@@ -119,22 +118,28 @@ impl Peers {
     }
 }
 
-/// As many as can be queried at once, the controllers first.
-fn other_agents(inputs: &NodeInputs) -> Result<Vec<(NodeId, AgentTarget)>, CommandError> {
-    let dedicated_brokers = other_brokers(inputs).into_iter().filter(|peer| !peer.pool.roles.is_controller());
-    let mut agents = Vec::new();
-    for peer in other_controllers(inputs).into_iter().chain(dedicated_brokers).take(MAX_CONCURRENT) {
-        agents.push((peer.node_id, AgentTarget::Direct(agent_api::read_address(&inputs.cluster, &peer)?)));
+impl PeerAgents {
+    /// As many as can be queried at once, the controllers first.
+    pub(crate) fn new(inputs: &NodeInputs) -> Result<Self, CommandError> {
+        let dedicated_brokers = other_brokers(inputs).into_iter().filter(|peer| !peer.pool.roles.is_controller());
+        let mut agents = Vec::new();
+        for peer in other_controllers(inputs).into_iter().chain(dedicated_brokers).take(MAX_CONCURRENT) {
+            let target = AgentTarget::Direct(agent_api::read_address(&inputs.cluster, &peer)?);
+            agents.push((peer, target));
+        }
+        Ok(Self { agents, cluster_id: inputs.cluster_id.clone() })
     }
-    Ok(agents)
-}
 
-/// Includes the optional brokers of a pool with `maxReplicas`.
-fn other_brokers(inputs: &NodeInputs) -> Vec<ClusterNode> {
-    let NodeInputs { cluster, node, facts, .. } = inputs;
-    let mut others = cluster.clone().scaled(u32::MAX).nodes(facts.namespace.as_deref());
-    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_broker());
-    others
+    /// The reports about this cluster. They are not authenticated, because they only make this node wait.
+    pub(crate) async fn reports(&self) -> Vec<(ClusterNode, FormationReport)> {
+        let deadline = Instant::now() + AGENT_TIMEOUT;
+        let queries =
+            self.agents.iter().cloned().map(|(peer, agent)| async move {
+                Some((peer, agent_api::fetch_formation(&agent, deadline).await.ok()?))
+            });
+        let reports = program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter().flatten();
+        reports.filter(|(_, report)| report.cluster_id == self.cluster_id).collect()
+    }
 }
 
 /// The endpoints of `listener` on these nodes. `client` is an error if its certificate does not exist yet.

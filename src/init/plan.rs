@@ -47,11 +47,10 @@ struct LogDirs {
 impl InitPlanner<'_> {
     pub(super) fn plan(&self) -> Result<InitPlan, CommandError> {
         let log_dirs = self.observe_log_dirs()?;
-        formed_mark::check(self.inputs, &log_dirs.wanted, &log_dirs.found)?;
         let mut certificates = NodeCertificates::read_existing(self.inputs);
-
-        if certificates.needs_requests() {
-            certificates.with_failures(self.check_before_requests(&log_dirs))?;
+        let checked = self.check_before_requests(&log_dirs);
+        if checked.is_err() || certificates.needs_requests() {
+            certificates.with_failures(checked)?;
             certificates.request_remote();
         }
 
@@ -74,9 +73,17 @@ impl InitPlanner<'_> {
     /// A request for a certificate cannot be taken back, so it waits for all checks that need none.
     fn check_before_requests(&self, log_dirs: &LogDirs) -> Result<(), CommandError> {
         let jars = self.plan_jars();
-        let storage = storage::check_without_peers(self.inputs, &log_dirs.wanted, &log_dirs.found);
+        let storage = node::check_without_peers(self.inputs, &log_dirs.wanted, &log_dirs.found);
+        let storage = storage.map_err(|error| formed_mark::keep_refusal(error, self.inputs, &log_dirs.wanted));
         let revocations = access::check_revocation_lists(self.inputs, self.settings_file);
-        both(jars, both(storage, revocations)).map(drop)
+        both(jars, both(storage, revocations))?;
+
+        // A recovery has compared all disks, and no node takes its cluster for a new one since.
+        if self.recovery.has_recovered() {
+            Ok(())
+        } else {
+            formed_mark::check_other_disks(self.inputs, &log_dirs.wanted)
+        }
     }
 
     /// The steps that copy the SSL engine and the JMX exporter to the run folder.

@@ -3,21 +3,25 @@
 //! This file does I/O.
 
 use std::path::PathBuf;
-use std::time::SystemTime;
+
+use serde_json::json;
 
 use crate::base::disk::DiskStep;
-use crate::base::{Finding, Reason};
+use crate::base::reporting::ShellQuoted;
+use crate::base::{Finding, Reason, Severity};
+use crate::cluster::TOOL_SCRIPT_FILE;
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::peers;
 use crate::init::peers::{PeerTls, Peers};
-use crate::kafka::DirectoryId;
 use crate::node::{
-    CheckedCertificate, LEADER_SEEN_FILE, NOTE_MODE, NodeInputs, UNREGISTERED_FILE, has_note, random_ids, write_note,
+    CheckedCertificate, DroppedLogDir, LEADER_SEEN_FILE, NOTE_MODE, NodeInputs, UNREGISTERED_FILE, has_note,
+    needs_peers, plan_with_responses, random_ids, write_note,
 };
 use crate::program::{CommandError, Exit};
 use crate::quorum::LogDirLock;
 use crate::storage::{
-    ClusterFormation, DesiredStorage, LeaderUnknown, ObservedStorage, QuorumQueryResponse, StoragePlan,
+    BrokerDiskObservation, ClusterFormation, DesiredStorage, LeaderUnknown, ObservedStorage, QuorumQueryResponse,
+    StoragePlan,
 };
 use crate::{node, program, quorum, storage};
 
@@ -34,39 +38,6 @@ pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
         path.display()
     );
     Err(CommandError::new(Exit::Retryable, Reason::LogDirLocked, message))
-}
-
-/// Refuses a retention that falls to Kafka's default. A disk on which Kafka has never run has no records to lose.
-pub(crate) fn check_retention(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
-    match node::RetentionNote::check(inputs) {
-        Err(refusal) if node::observe_storage(wanted).has_records() => Err(refusal),
-        Ok(()) | Err(_) => Ok(()),
-    }
-}
-
-/// Returns the refusals that no response of another node could lift. A query of those nodes needs a certificate.
-pub(crate) fn check_without_peers(
-    inputs: &NodeInputs,
-    wanted: &DesiredStorage,
-    found: &ObservedStorage,
-) -> Result<(), CommandError> {
-    let ids = random_ids(found)?;
-    if !wanted.has_other_controllers || !needs_peers(wanted, found) {
-        return node::check_first_start(inputs, &plan_with_responses(wanted, found, &[], &ids)?);
-    }
-    // An accepted loss waives the checks that depend on the other nodes. This plan is never applied.
-    let lenient = DesiredStorage { formation: ClusterFormation::FormedAndLossAccepted, ..wanted.clone() };
-    match node::check_first_start(inputs, &plan_with_responses(&lenient, found, &[], &ids)?) {
-        // This only applies to a new cluster, and a leader may show that the cluster has run.
-        Err(error)
-            if error
-                .reasons()
-                .all(|reason| matches!(reason, Reason::PasswordIsPlaceholder | Reason::PropertiesUnused)) =>
-        {
-            Ok(())
-        }
-        checked => checked,
-    }
 }
 
 /// Plans the formatting. Queries the other nodes first if the plan depends on them.
@@ -97,7 +68,7 @@ pub(crate) fn plan(
 
     let (mut plan, broker_evidence) = program::both(planned, broker_check)?;
     plan.notes.extend(broker_evidence);
-    if formation == ClusterFormation::NeverFormed && !peers_show_formed && !found.has_records() {
+    if plan.is_new_cluster {
         plan.notes.push(new_cluster_note(inputs));
     }
 
@@ -117,10 +88,6 @@ fn new_cluster_note(inputs: &NodeInputs) -> Finding {
          committed metadata; without the webhook, set `formed: true` when it runs"
     };
     Finding::note(Reason::ClusterNotMarkedFormed, message)
-}
-
-fn needs_peers(wanted: &DesiredStorage, found: &ObservedStorage) -> bool {
-    !storage::empty_log_dirs(found, wanted).is_empty() || storage::needs_quorum_query(found, wanted)
 }
 
 /// Whether the cluster has formed, with the evidence of the other nodes, and the responses of the controllers.
@@ -150,15 +117,19 @@ fn check_broker_disk(
     responses: &[QuorumQueryResponse],
 ) -> Result<Option<Finding>, CommandError> {
     let empty: Vec<&PathBuf> = storage::empty_log_dirs(found, wanted).iter().map(|dir| &dir.path).collect();
-    let Some(first) = empty.first() else { return Ok(None) };
-    let subject = format!("log directory {} of broker {} is empty", first.display(), wanted.node_id);
+    let dropped = DroppedLogDir::find(wanted, found);
+    let subject = match (&dropped, empty.first()) {
+        (Some(dropped), _) => dropped.subject.clone(),
+        (None, Some(first)) => format!("log directory {} of broker {} is empty", first.display(), wanted.node_id),
+        (None, None) => return Ok(None),
+    };
 
     // After the recovery of a static quorum, `wanted.formation` does not show this setting.
-    if inputs.cluster.format_empty_disk_of.contains(&inputs.node.pod.to_string()) {
-        let message = format!("{subject}, and is used without a check of its partitions, as the settings accept");
+    if inputs.is_loss_accepted() {
+        let message = format!("{subject}, and Kafka starts without a check of its partitions, as the settings accept");
         return Ok(Some(Finding::note(Reason::EmptyDiskLossAccepted, message)));
     }
-    if wanted.formation == ClusterFormation::NeverFormed && !found.has_records() && !storage::has_leader(responses) {
+    if storage::is_new_cluster(found, wanted, responses) {
         return Ok(None);
     }
 
@@ -176,27 +147,33 @@ fn check_broker_disk(
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     }
 
-    match storage::evaluate_broker_disk(&observation) {
-        Ok(evidence) => {
-            let message = format!("{subject}, and Kafka may start with it: {evidence}");
-            Ok(Some(Finding::note(Reason::EmptyDiskVerified, message)))
-        }
-        Err(refusal) => Err(CommandError::from(refusal.context(subject))),
-    }
+    let evidence = match dropped {
+        Some(dropped) => storage::evaluate_dropped_dir(&observation)
+            .map_err(|risk| dropped.refusal(inputs, Exit::Retryable, &risk))?,
+        None => storage::evaluate_broker_disk(&observation).map_err(|refusal| {
+            let notes = election_notes(inputs, &observation).unwrap_or_default();
+            CommandError::from(refusal.context(&subject)).with_notes(notes)
+        })?,
+    };
+    Ok(Some(Finding::note(Reason::EmptyDiskVerified, format!("{subject}, and Kafka may start: {evidence}"))))
 }
 
-/// `ids` are those of [`random_ids`].
-pub(crate) fn plan_with_responses(
-    wanted: &DesiredStorage,
-    found: &ObservedStorage,
-    responses: &[QuorumQueryResponse],
-    ids: &[DirectoryId],
-) -> Result<StoragePlan, CommandError> {
-    let mut ids = ids.iter().copied();
-    let fresh_id = || ids.next().expect("there is an id for each directory");
-    storage::plan_storage(found, wanted, responses, fresh_id, SystemTime::now()).map_err(|refusals| {
-        let failures = refusals.into_iter().map(CommandError::from);
-        let refused = || CommandError::new(Exit::ActionRequired, Reason::StorageRefused, "the storage cannot be used");
-        failures.reduce(CommandError::combine).unwrap_or_else(refused)
-    })
+/// The command for the partitions without a leader. Kafka's tool reads a list of them only from a file.
+fn election_notes(inputs: &NodeInputs, observation: &BrokerDiskObservation) -> Option<Vec<String>> {
+    let lost = observation.partitions.as_ref().ok().filter(|lost| !lost.to_elect.is_empty())?;
+    observation.quorum_leader.as_ref().ok()?;
+    let source = node::other_brokers(inputs).into_iter().find(|broker| broker.node_id == lost.source)?;
+    let run_folder = inputs.cluster.render(&inputs.cluster.templates.run_folder, &source).ok()?;
+
+    let partitions = lost.to_elect.iter().map(|(topic, index)| json!({"topic": topic, "partition": index}));
+    let list = json!({"partitions": Vec::from_iter(partitions)}).to_string();
+    let exec = source.namespace.map(|namespace| format!("kubectl exec -i {} -n {namespace} -- ", source.pod));
+    let command = format!(
+        "echo {} | {}{run_folder}/{TOOL_SCRIPT_FILE} leader-election --election-type unclean --path-to-json-file /dev/stdin",
+        ShellQuoted(&list),
+        exec.unwrap_or_default()
+    );
+    let warning = "if all other brokers run, elect leaders with the command in this log. That loses the records that only \
+                   the lost disk had, and those that the first running replica lacks";
+    Some(vec![Severity::Note.label(warning), Severity::Note.label(format_args!("`{command}`"))])
 }

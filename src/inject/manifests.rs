@@ -71,7 +71,7 @@ pub fn plan_policies(files: &[&str], inputs: &ManifestInputs) -> Vec<ManifestFil
     })
 }
 
-/// A line for each object with a pod, which shows whether kraftlet is added to it. Omits those that are refused.
+/// A line for each object with a pod, which shows whether kraftlet is added to it, and one for settings that need an edit. Omits those that are refused.
 pub fn report(files: &[&str], inputs: &ManifestInputs) -> Vec<String> {
     let files = plan_files(files, inputs, |document, context, _| {
         document.objects().iter().filter_map(|object| object.report_line(context)).map(Ok).collect()
@@ -133,6 +133,9 @@ struct ObjectPlan {
 }
 
 const CLUSTER_ID_WARNING: &str = "the settings have no clusterId, so their pods start only with the webhook";
+
+const MARK_NOTE: &str =
+    "without the webhook, one edit is needed: set `formed: true` once the cluster runs, or no pod can start again";
 
 const SIGNER_CA_WARNING: &str =
     "the signer's CA is unknown, so the webhook must add it to each pod; without the webhook, want --signer-ca";
@@ -284,6 +287,10 @@ impl ManifestObject<'_> {
             (Some(ObjectPlan { plan, .. }), _) if plan.operations.is_empty() => "unchanged: it has kraftlet",
             (Some(_), _) => "injected",
             (None, Some("StatefulSet" | "Pod")) => "skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
+            (None, Some("ConfigMap")) => {
+                let cluster = context.index.settings(context.namespace(self.value), object_name(self.value)).ok()?;
+                cluster.lacks_formed_mark().then_some(MARK_NOTE)?
+            }
             (None, _) => self.value.pointer("/spec/template").and(Some("skipped: it is no StatefulSet or Pod"))?,
         };
         Some(self.about(result))

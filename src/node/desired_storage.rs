@@ -31,9 +31,9 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
 
     // `formatEmptyDiskOf` takes precedence. `formed: false` does not prevent a node from waiting if other
     // controllers run already.
-    let formation = if cluster.format_empty_disk_of.contains(&node.pod.to_string()) {
+    let formation = if inputs.is_loss_accepted() {
         ClusterFormation::FormedAndLossAccepted
-    } else if cluster.formed {
+    } else if cluster.is_formed() {
         ClusterFormation::Formed
     } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &inputs.cluster_id) {
         ClusterFormation::LeaderSeen
@@ -66,6 +66,14 @@ pub fn observe_storage(wanted: &DesiredStorage) -> ObservedStorage {
 pub fn random_ids(found: &ObservedStorage) -> Result<Vec<DirectoryId>, CommandError> {
     let ids: Result<_, _> = found.dirs.iter().map(|_| kafka::random_directory_id()).collect();
     ids.map_err(|error| CommandError::from_error(Exit::Retryable, error.reason(), &error))
+}
+
+/// Includes the optional brokers of a pool with `maxReplicas`.
+pub fn other_brokers(inputs: &NodeInputs) -> Vec<ClusterNode> {
+    let NodeInputs { cluster, node, facts, .. } = inputs;
+    let mut others = cluster.clone().scaled(u32::MAX).nodes(facts.namespace.as_deref());
+    others.retain(|peer| peer.node_id != node.node_id && peer.pool.roles.is_broker());
+    others
 }
 
 pub fn other_controllers(inputs: &NodeInputs) -> Vec<ClusterNode> {

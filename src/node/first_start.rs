@@ -81,12 +81,8 @@ fn without_named_anchors(CheckedCertificate { bundle, named_anchors, .. }: &Chec
 
 fn is_new_cluster(inputs: &NodeInputs, plan: &StoragePlan) -> bool {
     // The brokers of a new cluster also find a leader, so only a controller can conclude that the cluster has run.
-    let has_found_quorum = inputs.node.pool.roles.is_controller()
-        && plan
-            .notes
-            .iter()
-            .any(|note| matches!(note.reason, Reason::EmptyDiskVerified | Reason::ControllerIsObserver));
-    !inputs.cluster.formed && !has_found_quorum && plan.directories.iter().all(is_new)
+    let may_be_new = plan.is_new_cluster || !inputs.node.pool.roles.is_controller() || inputs.is_loss_accepted();
+    may_be_new && !inputs.cluster.is_formed() && plan.directories.iter().all(is_new)
 }
 
 fn is_new(dir: &PlannedLogDir) -> bool {

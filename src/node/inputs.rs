@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use clap::Args;
 use zeroize::Zeroizing;
@@ -21,6 +22,7 @@ use crate::node::password_file::{password_warning, read_password, read_store_pas
 use crate::node::plain_users::omit_users_without_password;
 use crate::pki::StorePassword;
 use crate::program::{CommandError, Exit, print_note};
+use crate::state::{RecoveryRecord, StateRecord};
 use crate::{cluster, kubernetes, manifest, state};
 
 const DEFAULT_SETTINGS: &str = "/etc/kraftlet/cluster.yaml";
@@ -199,6 +201,16 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
 }
 
 impl NodeInputs {
+    /// For a command of kubectl, with a leading space. Empty outside Kubernetes.
+    pub fn namespace_flag(&self) -> String {
+        self.node.namespace.as_ref().map(|namespace| format!(" -n {namespace}")).unwrap_or_default()
+    }
+
+    /// Whether `storage.formatEmptyDiskOf` waives the checks of this node's disks.
+    pub fn is_loss_accepted(&self) -> bool {
+        self.cluster.accepts_loss_of(&self.node.pod.to_string(), SystemTime::now())
+    }
+
     /// The warnings about variables, properties and password files, for a person. It reads these files again.
     pub fn rendered_warnings(&self) -> Vec<String> {
         let of_users = self.cluster.scram_users.iter().map(|user| &user.password_file);
@@ -323,13 +335,18 @@ fn parse_settings_file(path: &Path, text: &str) -> Result<Cluster, CommandError>
     with_mounted_identity(path, parse_settings_or_manifests(path, text)?)
 }
 
-fn with_mounted_identity(path: &Path, cluster: Cluster) -> Result<Cluster, CommandError> {
+/// A damaged record of a recovery shows nothing here. `init` refuses it later.
+fn with_mounted_identity(path: &Path, mut cluster: Cluster) -> Result<Cluster, CommandError> {
     let file = state::identity_file(path);
-    if cluster.formed || !file.exists() {
-        return Ok(cluster);
+    if cluster.needs_record() && file.exists() {
+        let identity = cluster::read_file(&file).and_then(|bytes| ClusterIdentity::decode(&bytes));
+        cluster = identity.and_then(|identity| cluster.with_identity(identity)).map_err(CommandError::invalid_input)?;
     }
-    let identity = cluster::read_file(&file).and_then(|bytes| ClusterIdentity::decode(&bytes));
-    identity.and_then(|identity| cluster.with_identity(identity)).map_err(CommandError::invalid_input)
+    let read = |file: &PathBuf| RecoveryRecord::decode(&cluster::read_file(file)?, cluster.required_id()?);
+    if StateRecord::Recovery.files(path).iter().flat_map(read).any(|record| record.epoch().is_some()) {
+        cluster.set_recovered();
+    }
+    Ok(cluster)
 }
 
 fn parse_settings_or_manifests(path: &Path, text: &str) -> Result<Cluster, CommandError> {

@@ -7,14 +7,15 @@
 
 use std::time::SystemTime;
 
-use crate::base::{HasReason, error_chain};
+use crate::base::{Finding, HasReason, Reason, error_chain};
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, EXAMPLE_HOST_IP};
 use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;
+use crate::node::disk_refusals::check_without_peers;
 use crate::node::inputs::NodeInputs;
 use crate::program::CommandError;
 use crate::storage;
-use crate::storage::{ObservedFile, StorageRefusal};
+use crate::storage::ObservedFile;
 
 /// Why a new pod could not install the certificates that are mounted now; empty if it could.
 ///
@@ -35,7 +36,9 @@ pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: S
 
 /// Why `init` would not use the log directories; empty if it would. Also empty if a directory is not formatted, or if
 /// the other controllers decide: only `init` itself has the mounts and the responses for that.
-pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, CommandError> {
+///
+/// What the next pod may not meet is a warning: it may have another variable, and the webhook may mark the cluster.
+pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<Finding>, CommandError> {
     let wanted = desired_storage::required_storage(present)?;
     let found = desired_storage::observe_storage(&wanted);
     let mut contents = found.dirs.iter().map(|dir| dir.contents());
@@ -43,9 +46,15 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<StorageRefusal>, Com
     if !is_formatted || storage::needs_quorum_query(&found, &wanted) {
         return Ok(Vec::new());
     }
-    let mut ids = desired_storage::random_ids(&found)?.into_iter();
-    let fresh_id = || ids.next().expect("there is an id for each directory");
-    Ok(storage::plan_storage(&found, &wanted, &[], fresh_id, SystemTime::now()).err().unwrap_or_default())
+    let Err(error) = check_without_peers(present, &wanted, &found) else { return Ok(Vec::new()) };
+    let finding = |(message, reason): &(String, Reason)| match reason {
+        Reason::RetentionDropped => {
+            Finding::warning(*reason, format!("the next pod starts only if it has a new variable or file: {message}"))
+        }
+        Reason::ClusterNotMarkedFormed => Finding::warning(*reason, format!("no new pod would start: {message}")),
+        _ => Finding::refusal(*reason, message),
+    };
+    Ok(error.messages().iter().map(finding).collect())
 }
 
 /// Whether the present settings name files of certificates that this pod was not created with.

@@ -28,7 +28,7 @@ pub const NOTE_MODE: u32 = 0o644;
 pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
     if run_folder.exists() {
         let note = DiskStep::replace(run_folder.join(name), format!("{cluster_id}\nversion=1\n"), NOTE_MODE);
-        // The next attempt usually finds the leader again, so an error here is not worth another message.
+        // Each attempt asks the other nodes again, and the refusal that follows matters more than this error.
         let _ = apply([&note]);
     }
 }

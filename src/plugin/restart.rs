@@ -115,7 +115,9 @@ enum StopRefusal {
 impl RollingRestart<'_> {
     async fn restart(&mut self) -> Result<(), CommandError> {
         // Attached pods have no settings, and the check of each pod reports those that are missing.
+        // The webhook restores a lost mark before it admits a pod.
         if let Some(pod) = self.session.pods.first()
+            && self.session.sets.iter().any(|set| !set.needs_webhook())
             && let Ok(settings) = SettingsConfigMap::read(&self.session, pod).await
         {
             check_formed_mark(&self.session.api, &settings.cluster).await?;

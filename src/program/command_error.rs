@@ -97,6 +97,10 @@ impl CommandError {
         self.messages.iter().map(|(_, reason)| *reason)
     }
 
+    pub fn messages(&self) -> &[(String, Reason)] {
+        &self.messages
+    }
+
     pub fn message(&self) -> String {
         self.messages.iter().map(|(message, _)| message.as_str()).collect::<Vec<_>>().join("; ")
     }

@@ -60,6 +60,7 @@ pub(crate) async fn check_formed_mark(api: &ApiClient, cluster: &Cluster) -> Res
         return Ok(());
     }
     let message = "neither the settings nor the webhook's record mark the cluster as formed, so its pods could not start \
-                   again; if it has had a leader, set `formed: true` in the settings";
+                   again; if it has had a leader, set `formed: true` in the settings, or try again in a minute if the \
+                   webhook is installed";
     Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message))
 }

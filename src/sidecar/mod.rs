@@ -176,6 +176,9 @@ async fn run_loops(
         _ = &mut server => return Err(loop_ended),
     }
     loops.shutdown().await;
+    if let Some(inputs) = &context.inputs {
+        crate::node::DiskNote::note_empty_dirs(inputs);
+    }
     // This drops the snapshot's only writer, so requests that wait for a change get their response: a preStop call
     // is answered even when the agent is stopped before Kafka.
     drop(context);

@@ -214,7 +214,7 @@ fn check_storage(present: &NodeInputs, started_with: &Cluster) -> Result<(), Str
         return Ok(());
     }
     let refusals = node::storage_refusals(present).map_err(|error| error.message())?;
-    let messages: Vec<String> = refusals.iter().map(|refusal| error_chain(refusal)).collect();
+    let messages: Vec<String> = refusals.into_iter().filter(|one| one.is_refusal()).map(|one| one.message).collect();
     if messages.is_empty() { Ok(()) } else { Err(messages.join("; ")) }
 }
 

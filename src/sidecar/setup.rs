@@ -21,7 +21,7 @@ use crate::cluster::{ReloadSetting, default_cluster_domain};
 use crate::health::{AgentInfo, AgentMode, CertificateSnapshot, NodeInfo, Snapshot};
 use crate::kafka::{NodeId, SaslLogin};
 use crate::kubernetes::PodName;
-use crate::node::{AttachArgs, NodeInputs, QuorumClientConfig, node_channels, pod_name};
+use crate::node::{AttachArgs, DiskNote, NodeInputs, QuorumClientConfig, node_channels, pod_name, required_storage};
 use crate::pki::RenewPoint;
 use crate::program::{CommandError, Exit};
 use crate::reload::{NodeChannels, read_node};
@@ -166,6 +166,8 @@ fn new_publisher(
     let mut snapshot = Snapshot::new(node, agent);
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));
     snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, now)).collect();
+    let storage = inputs.and_then(|inputs| required_storage(inputs).ok());
+    snapshot.formatted_as_new_at = storage.and_then(|storage| DiskNote::read(&storage).formatted_as_new_at);
     snapshot.bootstrap_address = inputs.and_then(bootstrap_address).map(BoundedText::new);
     SnapshotPublisher::new(snapshot)
 }

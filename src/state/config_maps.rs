@@ -166,14 +166,15 @@ pub async fn read_identity(api: &ApiClient, cluster: &str) -> Result<Option<Clus
 }
 
 /// The cluster with its record, if that exists. Settings with `formed: true` have all that it could add.
-pub async fn with_stored_identity(api: &ApiClient, cluster: Cluster) -> Result<Cluster, ReportedError> {
-    if cluster.formed {
+pub async fn with_stored_identity(api: &ApiClient, mut cluster: Cluster) -> Result<Cluster, ReportedError> {
+    if !cluster.needs_record() {
         return Ok(cluster);
     }
-    match read_identity(api, &cluster.name).await? {
-        Some(identity) => cluster.with_identity(identity),
-        None => Ok(cluster),
-    }
+    let Some(identity) = read_identity(api, &cluster.name).await? else {
+        cluster.set_mark_of(None);
+        return Ok(cluster);
+    };
+    cluster.with_identity(identity)
 }
 
 /// [`Cluster::lacks_formed_mark`] with the stored record.

@@ -103,11 +103,12 @@ pub fn identity_key(cluster: &str) -> String {
 }
 
 /// The steps after which a cluster with a recorded identity starts as a new one. An uninstallation keeps that record.
-/// The command only lists the disks and the CA, because they may be needed after all.
+/// `remove` deletes the disks and the CA, so these steps are only for a cluster without records.
 pub fn steps_to_start_anew(namespace: Option<&str>, cluster: &str) -> String {
     let flag = namespace.map(|namespace| format!(" -n {namespace}")).unwrap_or_default();
     format!(
-        "uninstall it, see what `kubectl kraftlet remove {cluster}{flag}` would delete, and install it again after that"
+        "run `helm uninstall {cluster}{flag} --wait` or delete its manifests, run `kubectl kraftlet remove {cluster}{flag} \
+         --confirm`, and install it again"
     )
 }
 

@@ -37,11 +37,13 @@ pub struct BrokerDiskObservation {
 pub struct LostReplicas {
     broker: NodeId,
     /// The broker that has reported them.
-    source: NodeId,
+    pub source: NodeId,
     by_leader: BTreeMap<NodeId, NameSummary>,
     /// The leaders that have responded after the partitions were read. Kafka needs 9 s to notice a stopped one.
     pub responding_leaders: BTreeSet<NodeId>,
     leaderless: NameSummary,
+    /// The first of those, each with its topic and index.
+    pub to_elect: Vec<(String, i32)>,
     still_in_sync: NameSummary,
     not_in_sync_on_source: NameSummary,
     single_replica: NameSummary,
@@ -56,6 +58,9 @@ pub struct PartitionsUnknown(pub String);
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("no controller reports a leader: {0}")]
 pub struct LeaderUnknown(pub String);
+
+/// A command with these stays below the 128 KiB of an argument of a shell. The next attempt of `init` lists the others.
+const MAX_TO_ELECT: usize = 400;
 
 /// The directories for partitions that would be formatted. In a cluster that has formed, also those of a node without any
 /// record: it may have been formatted while all others were down, and the cluster was taken for a new one.
@@ -86,6 +91,17 @@ pub fn evaluate_broker_disk(observation: &BrokerDiskObservation) -> Result<Strin
     Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsUnknown, message))
 }
 
+/// The same for a directory that has left the settings. It still has its records, so no partition may depend on it, and
+/// whatever is unknown counts as at risk. The error is the risk.
+pub fn evaluate_dropped_dir(observation: &BrokerDiskObservation) -> Result<String, String> {
+    observation.quorum_leader.as_ref().map_err(ToString::to_string)?;
+    let partitions = observation.partitions.as_ref().map_err(ToString::to_string)?;
+    if !partitions.single_replica.is_empty() {
+        return Err(format!("{} had no other replica", partitions.single_replica));
+    }
+    partitions.evaluate().map_err(|refusal| refusal.to_string())
+}
+
 impl LostReplicas {
     pub fn new(broker: NodeId, source: NodeId) -> Self {
         Self {
@@ -94,6 +110,7 @@ impl LostReplicas {
             by_leader: BTreeMap::new(),
             responding_leaders: BTreeSet::new(),
             leaderless: NameSummary::default(),
+            to_elect: Vec::new(),
             still_in_sync: NameSummary::default(),
             not_in_sync_on_source: NameSummary::default(),
             single_replica: NameSummary::default(),
@@ -109,7 +126,11 @@ impl LostReplicas {
             self.not_in_sync_on_source.add(name);
         }
         match partition.leader {
-            None => self.leaderless.add(name),
+            None => {
+                self.leaderless.add(name);
+                let topic = name.rsplit_once('-').filter(|_| self.to_elect.len() < MAX_TO_ELECT);
+                self.to_elect.extend(topic.map(|(topic, _)| (topic.to_owned(), partition.index)));
+            }
             Some(leader) if leader == self.broker || partition.isr.contains(&self.broker) => {
                 self.still_in_sync.add(name);
             }
@@ -143,9 +164,7 @@ impl LostReplicas {
 
     fn evaluate(&self) -> Result<String, StorageRefusal> {
         let source = self.source;
-        let advice = "; start the other brokers, and if all run, elect one of them with /run/kraftlet/kafka \
-                      leader-election --election-type unclean";
-        if let Some(risks) = self.risks(advice) {
+        if let Some(risks) = self.risks("; start the other brokers") {
             let message = format!("Kafka could elect its empty replicas: {risks}");
             return Err(StorageRefusal::retryable(Reason::EmptyDiskPartitionsAtRisk, message));
         }
@@ -225,6 +244,24 @@ mod tests {
         assert!(evaluate_broker_disk(&unknown).unwrap_err().to_string().contains("(broker 2: connection refused)"));
         assert_eq!(refusal(&BrokerDiskObservation { is_unregistered: true, ..unknown.clone() }), None);
         assert_eq!(refusal(&BrokerDiskObservation { has_other_brokers: false, ..unknown }), None);
+    }
+
+    #[test]
+    fn dropped_directory_needs_other_leaders_for_all() {
+        let led = || observation(&[1, 2], &[2], Some(2));
+        let unknown = Err(PartitionsUnknown(String::new()));
+        for (observation, want) in [
+            (led(), true),
+            (observation(&[1, 2], &[], None), false),
+            (observation(&[1], &[], None), false),
+            (BrokerDiskObservation { quorum_leader: Err(LeaderUnknown(String::new())), ..led() }, false),
+            (
+                BrokerDiskObservation { partitions: unknown, is_unregistered: true, has_other_brokers: false, ..led() },
+                false,
+            ),
+        ] {
+            assert_eq!(evaluate_dropped_dir(&observation).is_ok(), want, "{observation:?}");
+        }
     }
 
     #[test]

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 use std::{fs, io};
 
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::{AccessFlags, faccessat, getegid, geteuid};
+use serde_json::Value;
 
 use crate::base::disk::{FileContent, SymlinkHandling, parent_dir};
 use crate::base::{Reason, ReportedError, disk};
@@ -44,18 +46,43 @@ pub fn observe<'a>(dirs: impl IntoIterator<Item = &'a Path>) -> ObservedStorage 
 
 /// Whether the metadata log in a log directory has records, so that its quorum has had a leader. Reads no file.
 pub fn has_metadata_records(log_dir: &Path) -> bool {
-    let mut entries = fs::read_dir(log_dir.join(METADATA_PARTITION)).into_iter().flatten().flatten();
-    entries.any(|one| {
-        file_names::has_records(&one.file_name().to_string_lossy(), one.metadata().map_or(0, |file| file.len()))
-    })
+    metadata_written_at(log_dir).is_some()
 }
 
-/// `None` unless the directory has a valid `meta.properties`.
-fn with_cluster_id(path: &Path) -> Option<(PathBuf, String)> {
-    let file = path.join(file_names::META_PROPERTIES);
+/// When the last record was written to the metadata log; `None` if it has none.
+pub fn metadata_written_at(log_dir: &Path) -> Option<SystemTime> {
+    let written_at = |entry: fs::DirEntry| {
+        let file = entry.metadata().ok()?;
+        file_names::has_records(&entry.file_name().to_string_lossy(), file.len()).then_some(file.modified().ok()?)
+    };
+    fs::read_dir(log_dir.join(METADATA_PARTITION)).ok()?.flatten().filter_map(written_at).max()
+}
+
+/// Whether `quorum-state` has the format that Kafka writes with `kraft.version` 0 (`FileQuorumStateStore`).
+pub fn has_static_quorum_state(log_dir: &Path) -> bool {
+    let file = log_dir.join(METADATA_PARTITION).join(file_names::QUORUM_STATE);
+    let ObservedFile::Read(content) = read_file(&file, META_PROPERTIES_LIMIT) else { return false };
+    let state: Value = serde_json::from_slice(content.bytes()).unwrap_or_default();
+    state.get("data_version").and_then(Value::as_u64) == Some(0)
+}
+
+/// Whether a log directory is formatted, and has no replica. Kafka keeps a moved one for a minute, as `*-delete`.
+pub fn is_without_replicas(log_dir: &Path) -> bool {
+    let is_replica = |name: &str| file_names::is_partition(name) && !name.ends_with("-delete");
+    let is_other =
+        |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|one| !is_replica(&one.file_name().to_string_lossy()));
+    read_meta_properties(log_dir).is_some() && fs::read_dir(log_dir).is_ok_and(|mut entries| entries.all(is_other))
+}
+
+/// `None` unless the directory has a valid one.
+pub fn read_meta_properties(log_dir: &Path) -> Option<MetaProperties> {
+    let file = log_dir.join(file_names::META_PROPERTIES);
     let ObservedFile::Read(content) = read_file(&file, META_PROPERTIES_LIMIT) else { return None };
-    let meta = MetaProperties::decode(content.bytes()).ok()?;
-    Some((path.to_owned(), meta.cluster_id))
+    MetaProperties::decode(content.bytes()).ok()
+}
+
+fn with_cluster_id(path: &Path) -> Option<(PathBuf, String)> {
+    Some((path.to_owned(), read_meta_properties(path)?.cluster_id))
 }
 
 /// Other charts have the log directory at the root of the volume, or in a folder such as `kafka-log0` or `kafka/data`.
@@ -92,8 +119,8 @@ fn observe_unused_dir(path: PathBuf) -> UnusedLogDir {
     let is_partition =
         |entry: fs::DirEntry| file_names::is_partition(&entry.file_name().to_string_lossy()) && is_dir(&entry);
     let has_topics = fs::read_dir(&path).ok().is_none_or(|entries| entries.flatten().any(is_partition));
-    let cluster_id = with_cluster_id(&path).map(|(_, cluster_id)| cluster_id);
-    UnusedLogDir { cluster_id, has_partitions: has_topics || has_metadata_records(&path), path }
+    let (cluster_id, node_id) = read_meta_properties(&path).map(|meta| (meta.cluster_id, meta.node_id)).unzip();
+    UnusedLogDir { cluster_id, node_id, has_partitions: has_topics || has_metadata_records(&path), path }
 }
 
 fn folders_in(path: &Path, device: u64) -> Vec<PathBuf> {

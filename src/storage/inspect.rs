@@ -5,12 +5,12 @@ use std::path::Path;
 use crate::base::{Finding, Reason};
 use crate::kafka;
 use crate::kafka::{BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, MetaProperties};
-use crate::storage::desired::DesiredStorage;
+use crate::storage::desired::{ClusterFormation, DesiredStorage};
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedLogDir, ObservedStorage,
     WriteAccess,
 };
-use crate::storage::quorum_query::QuorumQueryResponse;
+use crate::storage::quorum_query::{QuorumQueryResponse, has_leader};
 use crate::storage::refusal::StorageRefusal;
 
 /// The inputs of a plan, and what has been found in them so far.
@@ -40,6 +40,11 @@ pub(crate) struct InspectedLogDir<'a> {
     pub status: LogDirStatus,
 }
 
+/// Whether nothing shows that the cluster has formed: no mark, no other node, and no record on these disks.
+pub fn is_new_cluster(observed: &ObservedStorage, desired: &DesiredStorage, responses: &[QuorumQueryResponse]) -> bool {
+    desired.formation == ClusterFormation::NeverFormed && !has_leader(responses) && !observed.has_records()
+}
+
 impl InspectedLogDir<'_> {
     pub(crate) fn meta_properties(&self) -> Option<&MetaProperties> {
         let LogDirStatus::Formatted(meta) = &self.status else { return None };
@@ -54,6 +59,10 @@ impl<'a> StorageCheck<'a> {
         responses: &'a [QuorumQueryResponse],
     ) -> Self {
         Self { observed, desired, responses, refusals: Vec::new(), notes: Vec::new() }
+    }
+
+    pub(crate) fn is_new_cluster(&self) -> bool {
+        is_new_cluster(self.observed, self.desired, self.responses)
     }
 
     pub fn refuse(&mut self, reason: Reason, message: String) {

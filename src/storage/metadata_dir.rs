@@ -10,7 +10,7 @@ use crate::storage::desired::{ClusterFormation, DesiredStorage, InitialVoters};
 use crate::storage::empty_disk::{EmptyDiskStart, FormationEvidence};
 use crate::storage::inspect::{InspectedLogDir, LogDirStatus, StorageCheck};
 use crate::storage::observed::{LogDirContents, LogDirState, MetadataLog, ObservedFile, ObservedStorage};
-use crate::storage::{empty_disk, layout, quorum_query};
+use crate::storage::{empty_disk, layout};
 
 /// Whether the other controllers must be queried before the plan: a controller's metadata log is empty, and the node
 /// may be a voter. A formatted directory is no exception: since the format the voters may have changed, or the log
@@ -92,7 +92,7 @@ pub(crate) fn evaluate<'a>(
         return None;
     }
     let evidence = formation_evidence(desired, log_dirs, metadata);
-    let is_new = evidence == FormationEvidence::NoEvidence && !quorum_query::has_leader(check.responses);
+    let is_new = evidence == FormationEvidence::NoEvidence && check.is_new_cluster();
     if let (true, Some(meta), Some(contents)) = (is_new, metadata.meta_properties(), contents) {
         check_before_first_start(check, &metadata.dir.path, meta, contents, first_snapshot.as_ref());
     }

@@ -20,14 +20,18 @@ mod disk_reader;
 
 pub use broker_disk::{
     BrokerDiskObservation, LeaderUnknown, LostReplicas, PartitionsUnknown, empty_log_dirs, evaluate_broker_disk,
+    evaluate_dropped_dir,
 };
 pub use desired::{ClusterFormation, DesiredStorage, InitialVoters};
-pub use disk_reader::{has_metadata_records, observe};
+pub use disk_reader::{
+    has_metadata_records, has_static_quorum_state, is_without_replicas, metadata_written_at, observe,
+    read_meta_properties,
+};
 pub use empty_disk::{FormationEvidence, evaluate_controller_disk};
 pub use file_names::{META_PROPERTIES, is_partition};
 pub use finalized_level::{finalized_levels, indexed_position};
 pub use holders::Holders;
-pub use inspect::{LogDirStatus, StorageCheck};
+pub use inspect::{LogDirStatus, StorageCheck, is_new_cluster};
 pub use metadata_dir::needs_quorum_query;
 pub use observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::ReportedError;
 use crate::base::disk::FileContent;
-use crate::kafka::MetadataVersion;
+use crate::kafka::{MetadataVersion, NodeId};
+use crate::storage::desired::DesiredStorage;
 
 /// The state of all directories, in the order of the request.
 #[derive(Debug, Clone)]
@@ -26,6 +27,7 @@ pub struct UnusedLogDir {
     pub path: PathBuf,
     /// `None` if its `meta.properties` is not valid.
     pub cluster_id: Option<String>,
+    pub node_id: Option<NodeId>,
     /// A metadata log with records counts as one.
     pub has_partitions: bool,
 }
@@ -154,6 +156,13 @@ impl ObservedStorage {
             !contents.partitions.is_empty()
                 || matches!(contents.metadata_log, MetadataLog::Present { has_records: true, .. })
         })
+    }
+}
+
+impl UnusedLogDir {
+    /// Nodes that share a volume have other node ids.
+    pub fn is_of(&self, desired: &DesiredStorage) -> bool {
+        self.cluster_id.as_deref() == Some(desired.cluster_id.as_str()) && self.node_id == Some(desired.node_id)
     }
 }
 

@@ -30,6 +30,8 @@ pub struct StoragePlan {
     pub notes: Vec<Finding>,
     /// Whether the steps write bootstrap records with which this node may begin a metadata log.
     pub may_begin_log: bool,
+    /// See [`crate::storage::is_new_cluster`].
+    pub is_new_cluster: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,7 +99,9 @@ pub fn plan_storage(
         return Err(check.refusals);
     }
     let may_begin_log = may_begin_log(&check, &log_dirs, initial_voters);
-    let mut plan = StoragePlan { steps: Vec::new(), directories: Vec::new(), notes: check.notes, may_begin_log };
+    let is_new_cluster = check.is_new_cluster();
+    let mut plan =
+        StoragePlan { steps: Vec::new(), directories: Vec::new(), notes: check.notes, may_begin_log, is_new_cluster };
     plan.notes.extend(observed.unused_dirs.iter().map(|dir| unused_dir_warning(&dir.path)));
     let mut needed_space = BTreeMap::new();
     for InspectedLogDir { dir, status } in log_dirs {
@@ -192,10 +196,7 @@ fn check_cluster_id(check: &mut StorageCheck<'_>) {
     let Err(error) = check.desired.cluster_id.check_for_new_cluster() else { return };
     let is_formatted =
         |dir: &ObservedLogDir| dir.contents().is_some_and(|contents| contents.meta_properties != ObservedFile::Absent);
-    let exists = check.desired.formation != ClusterFormation::NeverFormed
-        || check.observed.dirs.iter().any(is_formatted)
-        || quorum_query::has_leader(check.responses);
-    if !exists {
+    if check.is_new_cluster() && !check.observed.dirs.iter().any(is_formatted) {
         let message = "neither `formed: true` in the settings nor a formatted log directory shows that the cluster \
                        exists, and a new one cannot have this id";
         check.refusals.push(error.context(message));
@@ -252,9 +253,17 @@ fn check_outer_dirs(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir<'_
 }
 
 /// Refuses to format beside the partitions of another cluster: a rollout would replace that cluster with an empty one.
+/// A new cluster would do the same to this node's own partitions.
 fn check_unused_dirs(check: &mut StorageCheck<'_>) {
     let StorageCheck { observed, desired, .. } = *check;
     for dir in observed.unused_dirs.iter().filter(|dir| dir.has_partitions) {
+        if dir.is_of(desired) && check.is_new_cluster() {
+            let message = format!(
+                "{} has partitions of this node, and the settings do not name it, so an empty cluster would start beside them",
+                dir.path.display()
+            );
+            check.refuse(Reason::LogDirsChanged, message);
+        }
         let owner = match &dir.cluster_id {
             Some(id) if id != desired.cluster_id.as_str() => format!("cluster.id {}", quoted(id)),
             // A cluster that has run may have set its own damaged directory aside.

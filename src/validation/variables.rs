@@ -94,7 +94,7 @@ pub(crate) fn check_tokens(
 /// Refuses a misspelt variable for records in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
 /// it once they have formed the cluster.
 pub(crate) fn check_new(template: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
-    if cluster.formed {
+    if cluster.is_formed() {
         return Ok(());
     }
 

@@ -20,7 +20,7 @@ use crate::inject::{AdmissionRequest, InjectionConfig, InjectionPlan, InjectionR
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
 use crate::manifest::InjectionRefusal;
 use crate::program::{response, text_response};
-use crate::validation::{CompanionDeletion, ScaleDown};
+use crate::validation::{CompanionDeletion, ScaleDown, StoredObjects};
 use crate::webhook::companion_deletions::CompanionDeletions;
 use crate::webhook::disruptions::checks::{DisruptionChecks, InjectionInputs};
 use crate::webhook::disruptions::request::Disruption;
@@ -35,7 +35,7 @@ use crate::webhook::review_paths::{
 use crate::webhook::settings_changes::SettingsChange;
 use crate::webhook::settings_reader::{Freshness, SettingsReader, caller_limit};
 use crate::webhook::zones::{ZoneCopier, is_binding};
-use crate::webhook::{chart_settings, memory_estimate, refused_scale_down, state_keeper};
+use crate::webhook::{chart_settings, memory_estimate, refused_scale_down, reinstallation, state_keeper};
 use crate::{inject, pki, validation};
 
 /// A review has at most 3 MiB: etcd stores no object above 1.5 MiB, and a review may contain the object twice.
@@ -308,8 +308,24 @@ impl Webhook {
         let is_pod = request.resource.resource == "pods";
         // A deployment tool changes the settings milliseconds before their StatefulSet.
         let freshness = if is_pod { Freshness::Recent } else { Freshness::current() };
-        let (settings, config) = self.injection_inputs(namespace, config_map, freshness, from).await;
-        let plan = validation::plan_managed(request, settings.clone(), &config)?;
+        let (mut settings, config) = self.injection_inputs(namespace, config_map, freshness, from).await;
+        let count_read = || self.reader.count_read(namespace, from);
+
+        // A pod is only the consequence of an admitted StatefulSet, and must be replaceable whatever the record says.
+        let mut warnings = Vec::new();
+        if let Ok(cluster) = &mut settings
+            && !is_pod
+            && cluster.needs_record()
+        {
+            let record = SettingsChange { api: &self.api, request, count_read }.identity(&cluster.name).await?;
+            Arc::make_mut(cluster).set_mark_of(record.as_ref());
+            if cluster.is_formed() {
+                warnings = reinstallation::warnings(&self.api, request, cluster).await;
+            }
+        }
+
+        let mut plan = validation::plan_managed(request, settings.clone(), &config)?;
+        plan.warnings.splice(..0, warnings);
         if let Ok(cluster) = &settings
             && is_pod
         {
@@ -319,7 +335,6 @@ impl Webhook {
             && is_pod
             && !request.dry_run
         {
-            let count_read = || self.reader.count_read(namespace, from);
             self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster, count_read).await?;
         }
         Ok(plan)

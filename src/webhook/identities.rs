@@ -2,24 +2,26 @@
 //!
 //! The record is written before the first pod is admitted. It is marked as formed when an agent reports a leader: within
 //! seconds after the election, and at the latest before the next pod is admitted. So the pod with a replaced disk never
-//! gets the directory id of the former one. If the record is lost, the running agents restore it.
+//! gets the directory id of the former one. If the record is lost, the running agents restore it. If no agent
+//! responds, the ready pods count: a controller is ready without a leader only while no majority runs.
 //!
 //! Settings with a `clusterId` work without the record, so no failure here refuses their pods. `init` fails closed then.
 //!
 //! This file does I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use kube::core::params::ListParams;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::agent_api::{AgentTarget, fetch_formation};
 use crate::base::{HasReason, Reason, ReportedError, error_chain, lock};
-use crate::cluster::{Cluster, ClusterIdentity};
+use crate::cluster::{Cluster, ClusterIdentity, Pool};
 use crate::health::FormationReport;
 use crate::kafka::ClusterId;
 use crate::kubernetes::{ApiClient, ApiResource, CLUSTER_ANNOTATION};
@@ -39,6 +41,7 @@ pub(crate) struct RecordedCluster {
     own_id: Option<ClusterId>,
     /// A single node without a PVC has an empty disk in each new pod, and no other node that this could harm.
     needs_claim: bool,
+    controller_pods: BTreeSet<String>,
 }
 
 /// What the agents of a cluster have reported.
@@ -46,6 +49,8 @@ pub(crate) struct RecordedCluster {
 enum AgentEvidence {
     NoneRuns,
     NoneResponds,
+    /// No agent responds, but most controllers have been ready for [`MIN_READY_TIME`].
+    MajorityReady,
     Reported(FormationReport),
 }
 
@@ -62,6 +67,9 @@ const MAX_QUERIED_AGENTS: usize = 3;
 
 /// Agents respond from memory. The API server waits 10 s for the review of a pod.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A controller that was ready only because it ran alone stays so for some probes after the others have started.
+const MIN_READY_TIME: SignedDuration = SignedDuration::from_mins(1);
 
 /// The longest that the record delays a pod that can do without it.
 const OPTIONAL_RECORD_TIMEOUT: Duration = Duration::from_secs(4);
@@ -84,7 +92,7 @@ impl FormingClusters {
             })
         };
         let is_formed = if cluster.has_own_id {
-            cluster.formed || matches!(timeout(OPTIONAL_RECORD_TIMEOUT, record).await, Ok(Ok(true)))
+            cluster.is_formed() || matches!(timeout(OPTIONAL_RECORD_TIMEOUT, record).await, Ok(Ok(true)))
         } else {
             record.await?
         };
@@ -116,7 +124,9 @@ impl FormingClusters {
 impl From<&Cluster> for RecordedCluster {
     fn from(cluster: &Cluster) -> Self {
         let needs_claim = cluster.has_own_id && cluster.is_single_node();
-        Self { name: cluster.name.clone(), own_id: cluster.cluster_id.clone(), needs_claim }
+        let pools = cluster.pools.iter().filter(|pool| pool.roles.is_controller());
+        let controller_pods = pools.flat_map(Pool::pods).map(|pod| pod.to_string()).collect();
+        Self { name: cluster.name.clone(), own_id: cluster.cluster_id.clone(), needs_claim, controller_pods }
     }
 }
 
@@ -137,7 +147,10 @@ impl RecordedCluster {
             let namespace = api.namespace();
             tracing::info!(namespace, "the identity of cluster {name} is written to {STATE_CONFIG_MAP}");
         }
-        Ok(matches!(evidence, AgentEvidence::Reported(FormationReport { has_leader: true, .. })))
+        Ok(matches!(
+            evidence,
+            AgentEvidence::Reported(FormationReport { has_leader: true, .. }) | AgentEvidence::MajorityReady
+        ))
     }
 
     /// The record to write; `None` if the stored one stays. The record of another id stays until this cluster has a
@@ -148,16 +161,22 @@ impl RecordedCluster {
         evidence: &AgentEvidence,
         if_new: Option<&ClusterIdentity>,
     ) -> Result<Option<ClusterIdentity>, ReportedError> {
-        let formed = |report: &FormationReport| Ok(Some(ClusterIdentity::of_formed_cluster(report.cluster_id.clone())));
+        let formed = |cluster_id: &ClusterId| Ok(Some(ClusterIdentity::of_formed_cluster(cluster_id.clone())));
+        let known_id = self.own_id.as_ref().or(stored.map(|stored| &stored.cluster_id));
+        if let (AgentEvidence::MajorityReady, Some(cluster_id)) = (evidence, known_id)
+            && stored.is_none_or(|stored| !self.is_formed(stored))
+        {
+            return formed(cluster_id);
+        }
         match (stored, evidence) {
             (Some(stored), _) if self.is_formed(stored) => Ok(None),
-            (_, AgentEvidence::Reported(report)) if report.has_leader => formed(report),
+            (_, AgentEvidence::Reported(report)) if report.has_leader => formed(&report.cluster_id),
             (Some(_), _) => Ok(None),
             (None, _) if self.own_id.is_some() => Ok(if_new.cloned()),
             (None, AgentEvidence::NoneRuns) => Ok(if_new.cloned()),
             // Without a record, the initial voters are unknown. So no disk may be formatted as one of them.
-            (None, AgentEvidence::Reported(report)) => formed(report),
-            (None, AgentEvidence::NoneResponds) => {
+            (None, AgentEvidence::Reported(report)) => formed(&report.cluster_id),
+            (None, AgentEvidence::NoneResponds | AgentEvidence::MajorityReady) => {
                 let message = "the record is missing, and the running agents do not respond; check the NetworkPolicies";
                 Err(ReportedError::retryable(Reason::AgentUnreachable, message))
             }
@@ -184,9 +203,17 @@ fn new_identity(cluster: &Cluster) -> Result<ClusterIdentity, ReportedError> {
 async fn query_agents(api: &ApiClient, cluster: &RecordedCluster) -> Result<AgentEvidence, ReportedError> {
     let name = &cluster.name;
     let mut addresses = Vec::new();
+    let mut ready_controllers = 0;
+    let ready_by = Timestamp::now() - MIN_READY_TIME;
     let mut add = |pod: Pod| {
         let is_running = pod.is_kafka_running() && pod.metadata.deletion_timestamp.is_none();
-        if is_running && (pod.spec.has_claim || !cluster.needs_claim) && addresses.len() < MAX_QUERIED_AGENTS {
+        if !is_running || (cluster.needs_claim && !pod.spec.has_claim) {
+            return;
+        }
+        if cluster.controller_pods.contains(pod.name()) && pod.ready_since().is_some_and(|since| since <= ready_by) {
+            ready_controllers += 1;
+        }
+        if addresses.len() < MAX_QUERIED_AGENTS {
             addresses.extend(pod.agent_address());
         }
     };
@@ -205,6 +232,9 @@ async fn query_agents(api: &ApiClient, cluster: &RecordedCluster) -> Result<Agen
     let query =
         |address: SocketAddr| async move { fetch_formation(&AgentTarget::Direct(address.to_string()), deadline).await };
     let reports = addresses.into_iter().map(query).collect::<JoinSet<_>>().join_all().await;
+    if reports.iter().all(Result::is_err) && 2 * ready_controllers > cluster.controller_pods.len() {
+        return Ok(AgentEvidence::MajorityReady);
+    }
     let reports = reports.into_iter().flatten().filter(|report| cluster.may_have_id(&report.cluster_id));
     let report = reports.max_by_key(|report| report.has_leader);
     Ok(report.map_or(AgentEvidence::NoneResponds, AgentEvidence::Reported))
@@ -224,11 +254,21 @@ mod tests {
     }
 
     fn reported(has_leader: bool) -> AgentEvidence {
-        AgentEvidence::Reported(FormationReport { cluster_id: "old".parse().unwrap(), has_leader, has_formed: true })
+        AgentEvidence::Reported(FormationReport {
+            cluster_id: "old".parse().unwrap(),
+            has_leader,
+            has_formed: true,
+            new_disk_age: None,
+        })
     }
 
     fn cluster(own_id: Option<&str>) -> RecordedCluster {
-        RecordedCluster { name: "events".to_owned(), own_id: own_id.map(|id| id.parse().unwrap()), needs_claim: false }
+        RecordedCluster {
+            name: "events".to_owned(),
+            own_id: own_id.map(|id| id.parse().unwrap()),
+            needs_claim: false,
+            controller_pods: BTreeSet::new(),
+        }
     }
 
     #[test]
@@ -239,6 +279,8 @@ mod tests {
             (None, reported(false), Some(new("old"))),
             (None, reported(true), Some(formed("old"))),
             (Some(new("old")), reported(false), None),
+            (None, AgentEvidence::MajorityReady, Some(formed("old"))),
+            (Some(formed("other")), AgentEvidence::MajorityReady, Some(formed("old"))),
             (Some(new("old")), reported(true), Some(formed("old"))),
             (Some(formed("old")), AgentEvidence::NoneRuns, None),
             (Some(formed("other")), AgentEvidence::NoneRuns, None),
@@ -261,6 +303,8 @@ mod tests {
             (Some(formed("kept")), AgentEvidence::NoneRuns, Ok(None)),
             (None, reported(false), Ok(Some(formed("old")))),
             (None, AgentEvidence::NoneResponds, Err(Reason::AgentUnreachable)),
+            (None, AgentEvidence::MajorityReady, Err(Reason::AgentUnreachable)),
+            (Some(new("old")), AgentEvidence::MajorityReady, Ok(Some(formed("old")))),
         ] {
             let found = cluster(None).next_record(stored.as_ref(), &evidence, Some(&new("random")));
             assert_eq!(found.map_err(|error| error.reason()), want, "{stored:?} {evidence:?}");

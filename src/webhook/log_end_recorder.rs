@@ -15,7 +15,8 @@ use crate::base::{HasReason, ReportedError, error_chain, lock};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE};
 use crate::pki::Fingerprint;
 use crate::program::run_concurrently;
-use crate::state::{LogEnds, RecordPlace};
+use crate::state::{LogEnds, RecordPlace, StoredSettings};
+use crate::webhook::identities::RecordedCluster;
 use crate::webhook::metrics::WebhookMetrics;
 use crate::workloads::Pod;
 
@@ -101,7 +102,9 @@ impl ClusterRecording {
     async fn record(&mut self, api: &ApiClient, name: &str) -> Result<(), ReportedError> {
         let Some((agent, report)) = self.find_report(api, name).await? else { return Ok(()) };
         let mut digest = None;
+        let mut was_missing = false;
         let change = |stored: Option<&str>| {
+            was_missing = stored.is_none();
             let next = self.next_record(&report, stored);
             digest = digest_of(next.as_deref().or(stored));
             Ok(next)
@@ -110,6 +113,11 @@ impl ClusterRecording {
 
         self.known_digest = digest;
         self.source = Some((agent, report.cluster_id));
+
+        // A deleted state has lost the mark too, without which no pod could start. The state keeper may need minutes.
+        if was_missing && let Some(settings) = StoredSettings::read(api, name).await? {
+            RecordedCluster::from(&settings.cluster).update(api, None).await?;
+        }
         Ok(())
     }
 

@@ -20,6 +20,7 @@ mod settings_changes;
 mod settings_reader;
 mod chart_settings;
 mod companion_deletions;
+mod reinstallation;
 mod handler;
 mod serving_issuer;
 

@@ -93,6 +93,11 @@ impl ClaimRetention {
 }
 
 impl StatefulSet {
+    /// Whether its pods get kraftlet only from the webhook.
+    pub fn needs_webhook(&self) -> bool {
+        self.spec.template.metadata.annotations.injected.is_empty()
+    }
+
     pub fn claim_retention(&self) -> ClaimRetention {
         self.spec.persistent_volume_claim_retention_policy.when_scaled
     }

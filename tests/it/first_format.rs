@@ -70,11 +70,14 @@ fn directory_beside_other_partitions_is_not_formatted() {
 }
 
 #[test]
-fn directory_beside_own_partitions_is_formatted() {
+fn only_a_formed_cluster_formats_beside_own_partitions() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     write(&cluster, &format!("{DISK}/orders-0/00000000000000000000.log"), "records");
     fs::rename(cluster.path(DISK), cluster.path("pods/demo-0/damaged")).unwrap();
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["[LogDirsChanged]", "damaged has records of this node"]);
+
+    cluster.accept_loss("demo-0");
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
 }
 

@@ -94,3 +94,79 @@ async fn record_that_cannot_be_written_refuses_no_pod() {
     objects.set_refusal(STATE, 403, "forbidden");
     assert_eq!(admit_pod(&objects).await, Value::Null);
 }
+
+#[tokio::test]
+async fn ready_majority_marks_the_cluster_if_no_agent_responds() {
+    let (old, recent) = ("2020-01-01T00:00:00Z".to_owned(), jiff::Timestamp::now().to_string());
+    for (status, ready_since, want) in [
+        (Value::Null, vec![&old, &old], true),
+        // With `OrderedReady`, the first pod is ready without a leader.
+        (Value::Null, vec![&old], false),
+        (Value::Null, vec![&old, &recent], false),
+        (status(OWN_ID, "Forming", None), vec![&old, &old], false),
+        (status("Xk3vXo2uTwq9ZQbn0eM1Jw", "Healthy", Some(1)), vec![&old, &old], false),
+    ] {
+        let objects = cluster(3);
+        run_pod(&objects, status.clone(), claim()).await;
+        let mut pod = objects.get(RUNNING_POD).unwrap();
+        // The pod of another pool does not count.
+        for (name, since) in ["events-0", "events-1"].iter().zip(&ready_since).chain([(&"events-broker-0", &&old)]) {
+            pod["metadata"]["name"] = json!(name);
+            pod["status"]["conditions"] = json!([{"type": "Ready", "status": "True", "lastTransitionTime": since}]);
+            objects.put(&RUNNING_POD.replace("events-0", name), pod.clone());
+        }
+        assert_eq!(admit_pod(&objects).await["formed"], want, "{status} {ready_since:?}");
+    }
+}
+
+/// The response to a new StatefulSet, whose settings have `formed: false`.
+async fn create_set(objects: &FakeApiObjects, is_formed: bool, change: impl Fn(&mut Value)) -> Value {
+    let record = json!({"formatVersion": 1, "clusterId": OWN_ID, "formed": is_formed, "initialControllers": {}});
+    objects.put(STATE, json!({"metadata": {}, "data": {"events.identity.json": record.to_string()}}));
+    let mut set = example("StatefulSet");
+    change(&mut set["spec"]);
+    let request = json!({"uid": "1", "resource": {"resource": "statefulsets"}, "operation": "CREATE", "namespace": "prod", "object": set});
+    review(&replica(objects), request).await
+}
+
+#[tokio::test]
+async fn checks_of_a_stateful_set_follow_the_record_alone() {
+    let on_empty_dir = |spec: &mut Value| {
+        spec["volumeClaimTemplates"] = json!([]);
+        spec["template"]["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
+    };
+    let misspelt = |spec: &mut Value| {
+        spec["template"]["spec"]["containers"][0]["env"] = json!([{"name": "KAFKA_LOG_RETENTION_DAYS", "value": "30"}]);
+    };
+    let hidden_disk = |spec: &mut Value| {
+        spec["template"]["spec"]["containers"][0]["volumeMounts"] =
+            json!([{"name": "data", "mountPath": "/var/lib/kafka"}]);
+    };
+    let changes: [(&dyn Fn(&mut Value), _, _); 3] = [
+        (&on_empty_dir, true, "DiskEphemeral"),
+        (&misspelt, false, "PropertiesUnused"),
+        (&hidden_disk, false, "DiskHiddenByImage"),
+    ];
+    for (change, is_refused_if_formed, reason) in changes {
+        for is_formed in [false, true] {
+            let response = create_set(&cluster(3), is_formed, change).await;
+            let want = (is_formed == is_refused_if_formed).then_some(reason);
+            assert_eq!(response["status"]["reason"].as_str(), want, "{is_formed} {response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn installation_without_its_disks_gets_a_warning() {
+    for (is_formed, claim, want) in [(true, "data-other-0", true), (true, "data-events-2", false), (false, "x", false)]
+    {
+        let objects = cluster(3);
+        objects.put(
+            &format!("/api/v1/namespaces/prod/persistentvolumeclaims/{claim}"),
+            json!({"metadata": {"name": claim}}),
+        );
+        let warnings = create_set(&objects, is_formed, |_| ()).await["warnings"].to_string();
+        let steps = "`kubectl kraftlet remove events -n prod --confirm`, and install it again";
+        assert_eq!(warnings.contains(steps), want, "{warnings}");
+    }
+}

@@ -44,7 +44,7 @@ fn records_need_the_mark_and_then_a_new_pod() {
     for quorum in ["static", "dynamic"] {
         let cluster = with_records(&["--quorum", quorum]);
         let disk = cluster.files("pods/demo-0/data");
-        let ways_out = [UNMARKED, "`kubectl delete pod demo-0 -n prod`", "kraftlet stop demo -n prod --confirm"];
+        let ways_out = [UNMARKED, "kraftlet stop demo -n prod --confirm"];
         assert_exit(&cluster.init(POD), 2, &ways_out);
 
         cluster.edit("formed: false", "formed: true");

@@ -51,7 +51,7 @@ fn init_formats_with_the_ids_of_the_record() {
 fn empty_disk_of_a_formed_cluster_is_not_taken_for_new() {
     let cluster = without_ids();
     record(&cluster, CLUSTER_ID, true);
-    let advice = "all its disks were deleted on purpose: uninstall it, see what `kubectl kraftlet remove demo` would";
+    let advice = "all its disks were deleted on purpose: `kubectl kraftlet doctor --cluster demo` checks that";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["EmptyDiskOtherControllersMissing", advice]);
     let flipped = LocalCluster::new(&["--replicas", "1"]);
     flipped.edit("formed: false", "formed: true");
@@ -64,7 +64,7 @@ fn record_of_other_controllers_is_refused_with_a_command() {
     record(&cluster, CLUSTER_ID, false);
     let file = cluster.path("kraftlet-state/identity.json");
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("\"0\"", "\"2\"")).unwrap();
-    let command = "`kubectl kraftlet remove demo -n prod`";
+    let command = "`kubectl kraftlet remove demo -n prod --confirm`";
     assert_exit(
         &cluster.init(&[POD_VARIABLE, ("POD_NAMESPACE", "prod")]),
         64,

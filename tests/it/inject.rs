@@ -146,7 +146,10 @@ fn settings_in_other_files_are_found() {
     };
     let (code, out, output) = inject([set, settings]);
     let (about_ids, report) = output.split_once('\n').unwrap();
-    assert_eq!((code, about_ids.contains("no runAsUser"), report), (0, true, "StatefulSet events: injected\n"));
+    assert_eq!(
+        (code, about_ids.contains("no runAsUser"), report),
+        (0, true, &*format!("StatefulSet events: injected\n{MARK_NOTE}\n"))
+    );
     assert!(INJECTED.ends_with(out.split_once("---\n# The cluster.").unwrap().0));
     let (code, out, output) = inject([&deployment, settings]);
     assert_eq!((code, out), (0, format!("{deployment}---\n{settings}")));
@@ -316,13 +319,17 @@ fn dropped_restart_policy_is_restored_in_a_manifest() {
     assert_eq!(sorted_lines(&text), sorted_lines(INJECTED));
 }
 
+const MARK_NOTE: &str = "ConfigMap events: without the webhook, one edit is needed: set `formed: true` once the cluster runs, or no pod can start again";
+
 #[test]
 fn report_has_a_line_for_each_object_with_pods() {
     let config = InjectionConfig { image: "kraftlet:test".to_owned(), signer_ca: None };
     let inputs = ManifestInputs { config, ..Default::default() };
     let others = "kind: Pod\nmetadata: {name: a}\n---\nkind: Deployment\nmetadata: {name: b}\nspec: {template: {}}\n";
     let want = [
+        MARK_NOTE,
         "StatefulSet events: injected",
+        MARK_NOTE,
         "StatefulSet events: unchanged: it has kraftlet",
         "Pod a: skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
         "Deployment b: skipped: it is no StatefulSet or Pod",

@@ -1,11 +1,16 @@
 //! `stop`, `start`, `enlarge` and `remove`, and `status` and `doctor` without pods, with a fake API server.
 
 use std::thread;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
 use crate::support::fake_kubectl_proxy::FakeCluster;
-use crate::support::plugin::{CONFIG_MAP, PODS, PROXY_SCRIPT, SETTINGS, STATEFUL_SET, cluster, run_plugin};
+use crate::support::local_cluster::{LocalCluster, text};
+use crate::support::plugin::{
+    CONFIG_MAP, PODS, PROXY_SCRIPT, SETTINGS, STATEFUL_SET, cluster, run_plugin, set_agent_status, snapshot_of,
+};
+use crate::support::printed_commands::{kubectl_calls, printed};
 use crate::support::wait::wait_for;
 
 const CLAIMS: &str = "/api/v1/namespaces/prod/persistentvolumeclaims";
@@ -89,6 +94,11 @@ fn pods_that_could_not_start_without_the_mark_are_not_stopped() {
     proxied.objects.edit(CONFIG_MAP, |map| {
         map["data"]["cluster.yaml"] = json!(SETTINGS.replace("formed: true", "formed: false"));
     });
+    // The webhook would restore the mark before it admits the next pod.
+    check(&proxied, "restart --dry-run", 0, "");
+    proxied.objects.edit(STATEFUL_SET, |set| {
+        set["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/injected"] = json!("0.10.0");
+    });
     for line in ["stop events --confirm", "restart"] {
         check(&proxied, line, 2, "[ClusterNotMarkedFormed]");
     }
@@ -114,6 +124,88 @@ fn pods_that_could_not_start_without_the_mark_are_not_stopped() {
         check(&proxied, "stop events", 0, "Nothing has been changed");
     }
     check(&proxied, "stop events --confirm", 0, "Cluster events is stopped");
+}
+
+/// The arguments of the plugin in a printed command.
+fn plugin_line(message: &str, part: &str) -> String {
+    kubectl_calls(printed(message, part))[0][1..].join(" ").replace(" -n prod", "")
+}
+
+/// A node of the same cluster on this machine.
+fn local_node() -> LocalCluster {
+    let node = LocalCluster::new(&[]);
+    node.edit("name: demo", "name: events");
+    node.edit("statefulSet: demo", "statefulSet: events");
+    node
+}
+
+const IN_POD: &[(&str, &str)] = &[("POD_NAME", "events-0"), ("POD_NAMESPACE", "prod")];
+
+fn fail_init(proxied: &FakeCluster, pod: &str, output: &std::process::Output) {
+    let ended = json!({"terminated": {"exitCode": output.status.code(), "message": text(&output.stderr)}});
+    let status = json!({"phase": "Pending", "initContainerStatuses": [{"name": "kraftlet-init", "state": ended}]});
+    proxied.objects.edit(&format!("{PODS}/{pod}"), |pod| pod["status"] = status);
+    proxied.objects.put_text(
+        &format!("{PODS}/{pod}/log?container=kraftlet-init&previous=false&tailLines=200"),
+        &text(&output.stdout),
+    );
+}
+
+#[test]
+fn printed_stop_and_start_are_taken_without_the_mark() {
+    let node = local_node();
+    node.init(IN_POD);
+    std::fs::write(node.path("pods/events-0/data/__cluster_metadata-0/00000000000000000000.log"), "records").unwrap();
+    let refusal = node.init(IN_POD);
+    let proxied = installed();
+    proxied.objects.edit(CONFIG_MAP, |map| {
+        map["data"]["cluster.yaml"] = json!(SETTINGS.replace("formed: true", "formed: false"));
+    });
+    fail_init(&proxied, "events-0", &refusal);
+
+    let message = text(&refusal.stderr);
+    check(&proxied, &plugin_line(&message, "kraftlet stop"), 0, "Cluster events is stopped");
+    // No controller creates pods here.
+    check(&proxied, &(plugin_line(&message, "kraftlet start") + " --timeout 1s"), 1, "0 of 2 are ready");
+    assert_eq!(proxied.objects.get(STATEFUL_SET).unwrap()["spec"]["replicas"], 2);
+}
+
+#[test]
+fn doctor_begins_with_the_empty_disks() {
+    let node = local_node();
+    node.edit("formed: false", "formed: true");
+    let refusal = node.init(IN_POD);
+    let proxied = installed();
+    let record =
+        json!({"formatVersion": 1, "clusterId": "Xk3vXo2uTwq9ZQbn0eM1Jw", "formed": true, "initialControllers": {}});
+    proxied.objects.put(STATE, json!({"metadata": {}, "data": {"events.identity.json": record.to_string()}}));
+
+    fail_init(&proxied, "events-0", &refusal);
+    assert!(!run_plugin(&proxied, PROXY_SCRIPT, "doctor").1.contains("all disks are empty"));
+    fail_init(&proxied, "events-1", &refusal);
+    let (_, report, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+    assert!(report.lines().take(3).any(|line| line.contains("all disks are empty")), "{report}");
+
+    for path in [STATEFUL_SET, CONFIG_MAP, &format!("{PODS}/events-0"), &format!("{PODS}/events-1")] {
+        proxied.objects.remove(path);
+    }
+    let report = Vec::from_iter(report.split_whitespace()).join(" ");
+    check(&proxied, &plugin_line(&report, "kraftlet remove"), 0, "");
+    assert!(!json!(proxied.objects.get(STATE)).to_string().contains("identity"));
+}
+
+#[test]
+fn doctor_does_not_call_a_new_cluster_restored() {
+    let proxied = installed();
+    let data = json!({kraftlet::kubernetes::restored_at_key("events"): jiff::Timestamp::now().to_string()});
+    proxied.objects.put(TRUST, json!({"metadata": {}, "data": data}));
+    for (age_hours, want) in [(0, false), (1, true)] {
+        let mut snapshot = snapshot_of(&proxied, "events-0");
+        snapshot.formatted_as_new_at = Some(SystemTime::now() - Duration::from_hours(age_hours));
+        set_agent_status(&proxied, &snapshot);
+        let (_, report, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
+        assert_eq!(report.contains("was restored"), want, "{report}");
+    }
 }
 
 #[test]

@@ -19,6 +19,8 @@ mod reload;
 mod program;
 mod empty_disk;
 #[cfg(test)]
+mod ways_out;
+#[cfg(test)]
 mod properties;
 #[cfg(test)]
 mod property_checks;

@@ -21,6 +21,7 @@ fn a_second_init_changes_nothing() {
         names,
         [
             "data/__cluster_metadata-0/00000000000000000000-0000000000.checkpoint",
+            "data/kraftlet-disks.json",
             "data/meta.properties",
             "run/accepted-settings.json",
             "run/client.properties",
@@ -373,7 +374,7 @@ fn explain_for_another_pod_ignores_this_pods_metadata() {
         |pod: &str| text(&cluster.run(&["explain", "--pod-name", pod, "--pod-info", "/nowhere"], &here).stdout);
     let other = explain("demo-1");
     assert!(other.contains("demo-1: node 1") && !other.contains("eu-1a"), "{other}");
-    assert!(other.contains("note: init first queries the other controllers"), "{other}");
+    assert!(other.contains("note: init first queries the other nodes"), "{other}");
 }
 
 #[test]
@@ -504,7 +505,7 @@ fn a_single_controller_with_a_lost_disk_needs_confirmation() {
             &["[EmptyDiskOtherControllersMissing]", "storage.formatEmptyDiskOf"],
         );
         assert!(!cluster.path("pods/demo-0/data").exists());
-        cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+        cluster.accept_loss("demo-0");
         let output = cluster.init(&[POD_VARIABLE]);
         assert_exit(&output, 0, &[]);
         let printed = text(&output.stdout) + &text(&output.stderr);
@@ -516,7 +517,7 @@ fn a_single_controller_with_a_lost_disk_needs_confirmation() {
 #[test]
 fn format_empty_disk_of_applies_when_formed_is_false() {
     let cluster = LocalCluster::new(ONE_CONTROLLER);
-    cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+    cluster.accept_loss("demo-0");
     let output = cluster.init(&[POD_VARIABLE]);
     assert_exit(&output, 0, &[]);
     let printed = text(&output.stdout) + &text(&output.stderr);

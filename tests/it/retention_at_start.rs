@@ -109,7 +109,7 @@ fn note_that_cannot_be_written_is_a_warning() {
         "storage:\n",
         &format!("storage:\n  metadataLogDir: {}\n", cluster.path("pods/demo-0/metadata").display()),
     );
-    cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+    cluster.accept_loss("demo-0");
 
     let output = init_with(&cluster, FOR_EVER);
     assert_exit(&output, 0, &[]);

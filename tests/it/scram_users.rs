@@ -34,7 +34,7 @@ fn only_the_first_format_needs_the_passwords() {
 fn accepted_loss_needs_the_passwords() {
     for quorum in ["static", "dynamic"] {
         let cluster = cluster_without_password(&["--quorum", quorum]);
-        cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+        cluster.accept_loss("demo-0");
         assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["[FileUnreadable]"]);
 
         cluster.edit("scramUsers:", "# scramUsers:");

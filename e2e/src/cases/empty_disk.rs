@@ -116,7 +116,10 @@ fn others_cannot_elect(context: &CaseContext<'_>, cluster: &mut TestCluster) -> 
 fn owner_accepts_the_loss(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     let accepted = cluster.folder.join("accepted.yaml");
     let text = fs::read_to_string(cluster.settings_file())?;
-    fs::write(&accepted, text.replace("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-2]\n"))?;
+    fs::write(
+        &accepted,
+        text.replace("storage:\n", &format!("storage:\n  formatEmptyDiskOf: [demo-2@{}]\n", jiff::Timestamp::now())),
+    )?;
     let finished = cluster.try_init("demo-2", &accepted, &[])?;
     let output = finished.require_success("kraftlet init")?.output();
     let accepts = "without a check of the other voters, as the settings accept";

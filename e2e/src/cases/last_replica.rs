@@ -6,6 +6,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use jiff::Timestamp;
 
 use crate::cluster::settings::SmallLayout::Dedicated;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
@@ -82,7 +83,9 @@ fn lose_last_replica(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Re
 
 fn override_erases_the_records(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     context.verify("the other broker has records", stored_bytes(cluster)? > 0)?;
-    cluster.edit_settings(|text| text.replace("storage:\n", &format!("storage:\n  formatEmptyDiskOf: [{LAST}]\n")))?;
+    cluster.edit_settings(|text| {
+        text.replace("storage:\n", &format!("storage:\n  formatEmptyDiskOf: [{LAST}@{}]\n", Timestamp::now()))
+    })?;
     context.verify("init reports the override", cluster.init(LAST)?.output().contains("EmptyDiskLossAccepted"))?;
     cluster.start_kafka(LAST)?;
     cluster.wait_for_all_brokers()?;

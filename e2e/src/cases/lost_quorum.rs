@@ -37,7 +37,7 @@ fn format_one_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     )?;
     let state = fs::read_to_string(cluster.node("demo-0")?.data_folder().join("__cluster_metadata-0/quorum-state"))?;
     let [first, second] = if state.contains("\"leaderId\":1") { ["demo-2", "demo-1"] } else { ["demo-1", "demo-2"] };
-    let accepted = format!("storage:\n  formatEmptyDiskOf: [{first}]\n");
+    let accepted = format!("storage:\n  formatEmptyDiskOf: [{first}@{}]\n", jiff::Timestamp::now());
     cluster.edit_settings(|text| text.replace("storage:\n", &accepted))?;
     cluster.init(first)?;
     cluster.start_kafka(first)?;

@@ -10,6 +10,7 @@ pub(crate) mod faults;
 pub(crate) mod empty_disk;
 pub(crate) mod last_replica;
 pub(crate) mod unmarked;
+pub(crate) mod missing_disk;
 pub(crate) mod lost_quorum;
 pub(crate) mod recover_quorum;
 pub(crate) mod old_disk;
@@ -121,6 +122,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         empty_disk::cases(),
         last_replica::cases(),
         unmarked::cases(),
+        missing_disk::cases(),
         lost_quorum::cases(),
         recover_quorum::cases(),
         old_disk::cases(),

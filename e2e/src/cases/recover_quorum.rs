@@ -262,7 +262,11 @@ impl<'a> LostQuorum<'a> {
     fn settings(&self, without: &[&str]) -> RecoverySettings {
         let named = self.nodes.settings.nodes(None).into_iter();
         let named = named.filter(|node| without.contains(&node.pod.to_string().as_str()));
-        RecoverySettings::new(&self.nodes.settings, named.map(|node| node.node_id).collect())
+        RecoverySettings::new(
+            &self.nodes.settings,
+            named.map(|node| node.node_id).collect(),
+            std::time::SystemTime::now(),
+        )
     }
 
     /// The text of the plan.

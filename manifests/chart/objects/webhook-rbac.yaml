@@ -30,6 +30,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list]
+# For the warning that a cluster is installed again without its disks.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [list]
 # The zone of the machine of a pod, and whether it is lost.
 - apiGroups: [""]
   resources: [nodes]

@@ -6,7 +6,8 @@
 //! If a damaged file has no backup, [replace the disk](../how-to/replace-a-disk.md). That guide first checks that other
 //! nodes have its records.
 //!
-//! The setting `storage.formatEmptyDiskOf` formats an empty disk without a check.
+//! The setting `storage.formatEmptyDiskOf` formats an empty disk without a check. An entry has the pod and the current
+//! time, as in `events-0@2027-01-05T14:00:00Z`, and lapses after a day.
 //! Committed metadata can then be lost, and all replicas of a partition can be erased. First start all nodes that still
 //! have their disks. Use the setting only where a guide or the table has it, and for one pod only.
 
@@ -112,8 +113,7 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// An empty disk was formatted without a check, because `storage.formatEmptyDiskOf` names the pod.
     ///
-    /// When the pod is ready, remove its name from `storage.formatEmptyDiskOf`. Otherwise its next empty disk is not
-    /// checked either.
+    /// When the pod is ready, remove its entry. Until the entry lapses after a day, no disk of this pod is checked.
     EmptyDiskLossAccepted,
 
     /// The disk is empty, and the settings have no other controller.
@@ -136,6 +136,13 @@ macro_rules! storage { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// are also steps for [a log directory that was added](repairs.md#add-a-log-directory), and for
     /// [the loss of all brokers' disks](repairs.md#if-all-brokers-have-lost-their-disks).
     EmptyDiskPartitionsUnknown,
+
+    /// Another node runs with a disk that was formatted as that of a new cluster, after this node had written its
+    /// records. Kafka could elect its empty replicas, and this node would then delete its own.
+    ///
+    /// Stop that node, [as the message says](rules.md#a-cluster-that-is-not-marked-as-formed). This pod tries again
+    /// automatically.
+    EmptyDiskTakenForNew,
 
     /// The node may start with an empty disk, because other nodes have its records. The message has the evidence.
     ///

@@ -111,10 +111,10 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     LabelMismatch,
 
     /// After this change of the settings, the nodes would not find their metadata log or some of their replicas. Or
-    /// `init` has found the partitions of another cluster beside an empty log directory.
+    /// `init` has found partitions beside an empty log directory, or the settings lack a directory that the broker had.
     ///
     /// Keep the directory. If it is empty, or only the path of its mount changes, [accept the
-    /// change](settings.md#how-settings-change). For another cluster, [roll
+    /// change](repairs.md#remove-a-log-directory). For another cluster, [roll
     /// back](../how-to/own-statefulset.md#if-the-cluster-had-data).
     LogDirsChanged,
 

@@ -190,7 +190,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         keys: &["storage.logDirs[]", "storage.metadataLogDir"],
         kind: ChangeKind::Stages,
         note: "Add a directory at the end in one step. To remove one, also by a revert, move its replicas away and \
-               accept `LogDirsChanged`. The metadata log stays where it is.",
+               accept `LogDirsChanged`; [`init` checks that too](repairs.md#remove-a-log-directory). The metadata log stays where it is.",
         check: Some(disks::log_dirs),
     },
     ChangeRule {

@@ -3,7 +3,7 @@
 //! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
@@ -22,6 +22,9 @@ use crate::operations::access::client_checks;
 use crate::session::{ClusterSession, read_last_lines};
 use crate::state::ConfigMapData;
 use crate::workloads::ClusterPod;
+
+/// For the clocks of the signer and of a node.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 
 /// Returns the clients that the nodes have seen.
 pub(crate) async fn check_clients(
@@ -82,9 +85,20 @@ pub(crate) async fn check_applications(
 }
 
 /// Without the permission to read the ConfigMap, the settings are reported as unchecked already.
-pub(crate) fn check_restore(cluster: &str, published: &ConfigMapData, report: &mut DoctorReport) {
+pub(crate) fn check_restore(
+    cluster: &str,
+    published: &ConfigMapData,
+    snapshots: &[&Snapshot],
+    report: &mut DoctorReport,
+) {
     let restored_at = published.get(&restored_at_key(cluster)).and_then(|text| text.parse().ok());
-    report.all.extend(restored_at.and_then(|at| client_checks::recent_restore(at, Timestamp::now())));
+    let Some(restored_at): Option<Timestamp> = restored_at else { return };
+
+    // The signer sees only that the namespace is another one. `init` formats a disk seconds after its first request.
+    let mut formatted = snapshots.iter().filter_map(|snapshot| snapshot.formatted_as_new_at);
+    if !formatted.any(|at| at + CLOCK_TOLERANCE > SystemTime::from(restored_at)) {
+        report.all.extend(client_checks::recent_restore(restored_at, Timestamp::now()));
+    }
 }
 
 async fn check_renewals(session: &ClusterSession, pods: Vec<&ClusterPod>, report: &mut DoctorReport) {

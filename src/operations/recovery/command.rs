@@ -2,7 +2,7 @@
 //!
 //! This file does I/O.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use tokio::time::{Instant, sleep};
@@ -68,7 +68,7 @@ pub(crate) fn run(
         let operation = format!("cannot recover the quorum of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RecoveryTimedOut);
         let mut pods = RecoveryPods::new(&session).await?;
-        let settings = RecoverySettings::new(&pods.cluster, pods.node_ids(&args.without)?);
+        let settings = RecoverySettings::new(&pods.cluster, pods.node_ids(&args.without)?, SystemTime::now());
         plan(&session, &mut pods, &settings, args, &progress).await?;
         if !args.confirm {
             return Ok("\nNothing has been changed. To proceed, add --confirm.\n".to_owned().into());

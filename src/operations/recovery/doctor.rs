@@ -3,8 +3,9 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
-use crate::base::error_chain;
+use crate::base::{Reason, error_chain};
 use crate::diagnosis::DoctorFinding;
 use crate::health::Snapshot;
 use crate::kubernetes::INIT_CONTAINER;
@@ -32,6 +33,12 @@ pub(crate) async fn lost_quorum_finding(
         return Ok(None);
     }
     let nodes = pods.observe().await.map_err(|error| error_chain(&error))?;
-    let settings = RecoverySettings::new(&pods.cluster, BTreeSet::new());
-    Ok(lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes))
+    let settings = RecoverySettings::new(&pods.cluster, BTreeSet::new(), SystemTime::now());
+    if let Some(finding) = lost_quorum::check_empty_disks(&pods.cluster, session.api.namespace(), &nodes) {
+        return Ok(Some(finding));
+    }
+    let mut finding = lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes);
+    // Without the mark, "start them" is not the first step. The refusals of `init` have the safe order.
+    finding.take_if(|one| one.reason == Reason::RecoveryMajorityIntact && pods.cluster.lacks_formed_mark());
+    Ok(finding)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::reporting::{BoundedText, pluralize};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
+use crate::cluster::AcceptedLoss;
 use crate::kafka::NodeId;
 use crate::operations::recovery::elections::{ElectionPlan, plan_elections};
 use crate::operations::recovery::messages::{
@@ -43,8 +44,6 @@ pub enum RecoveryProgress {
 
 /// A request to a sidecar has at most 4 KiB, and the name of a topic up to 249 bytes.
 const ELECTIONS_PER_REQUEST: usize = 10;
-
-const GIVE_UP_RECORDS: &str = " (to give up its records too, add the pod to storage.formatEmptyDiskOf)";
 
 /// Stores the beginning of a new recovery. `record` is the one that was loaded for the plan.
 pub async fn begin(cluster: &mut impl RecoveryCluster, record: &RecoveryRecord) -> Result<(), ReportedError> {
@@ -216,7 +215,8 @@ async fn elect_leaders(
     for node in nodes.iter().filter(|node| node.roles.is_broker()) {
         let is_awaited = record.awaited_brokers.contains(&node.node_id) && !settings.loss_accepted.contains(&node.pod);
         let is_given_up = record.given_up.contains(&node.node_id) && !is_awaited;
-        let advice = if is_awaited { GIVE_UP_RECORDS } else { "" };
+        let accept = AcceptedLoss::instruction(&node.pod, settings.read_at);
+        let advice = if is_awaited { format!(" (to give up its records too, {accept})") } else { String::new() };
         if node.phase() == Some(NodePhase::Running) {
             match cluster.ask(node.node_id, RecoveryRequest::Partitions).await {
                 Ok(RecoveryResponse::Partitions(partitions)) => drop(running.insert(node.node_id, partitions)),
@@ -286,8 +286,9 @@ fn check_stranded(
         };
         let message = format!(
             "the quorum has a leader, but the broker in {} has no data, and no running broker has {partition}; start \
-             a broker that has it, or accept the loss of its records by adding the pod to storage.formatEmptyDiskOf",
-            node.pod
+             a broker that has it, or to accept the loss of its records, {}",
+            node.pod,
+            AcceptedLoss::instruction(&node.pod, settings.read_at)
         );
         return Err(ReportedError::new(Reason::EmptyDiskPartitionsAtRisk, message));
     }

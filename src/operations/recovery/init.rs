@@ -74,7 +74,9 @@ impl NodeRecovery {
             );
         }
         self.check_voters_are_here()?;
-        inputs.cluster.formed |= self.record.epoch().is_some();
+        if self.has_recovered() {
+            inputs.cluster.set_recovered();
+        }
         if self.start == NodeStart::ControllerOnly {
             print_note(
                 Severity::Note
@@ -85,8 +87,12 @@ impl NodeRecovery {
         Ok(())
     }
 
+    pub(crate) fn has_recovered(&self) -> bool {
+        self.record.epoch().is_some()
+    }
+
     pub(crate) fn adjust(&self, mut wanted: DesiredStorage) -> DesiredStorage {
-        if self.record.epoch().is_some() && wanted.has_other_controllers {
+        if self.has_recovered() && wanted.has_other_controllers {
             if wanted.initial_voters.is_some() {
                 // The initial voters of the settings would form a second quorum.
                 wanted.initial_voters = Some(InitialVoters::Unknown);

@@ -1,10 +1,28 @@
 //! Tells a majority that has lost its disks from controllers that are only down.
 
 use crate::base::{HasReason, Reason, ReportedError};
+use crate::cluster::Cluster;
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+use crate::operations::recovery::messages::MetadataCopy;
 use crate::operations::recovery::plan::RecoveryNode;
 use crate::operations::recovery::plan_text;
 use crate::operations::recovery::steps::RecoveryAssessment;
+use crate::state;
+
+/// An uninstallation keeps the mark that the cluster has formed, so no node starts after the deletion of all PVCs.
+pub(super) fn check_empty_disks(cluster: &Cluster, namespace: &str, nodes: &[RecoveryNode]) -> Option<DoctorFinding> {
+    let is_empty = |node: &RecoveryNode| node.copy() == Some(&MetadataCopy::Empty) && !node.has_data();
+    if !cluster.is_formed() || !nodes.iter().all(is_empty) {
+        return None;
+    }
+    let cause =
+        "all disks are empty, but the cluster has formed before; if its records are needed, restore its volumes";
+    let edit = if cluster.identity.is_none() { " with `formed: false`" } else { "" };
+    let steps = state::steps_to_start_anew(Some(namespace), &cluster.name);
+    let disks = CheckedObject::new(DoctorArea::Disk, "disks");
+    let finding = disks.finding(DoctorSeverity::Outage, Reason::RecoverySeedMissing, cause);
+    Some(finding.with_evidence(format_args!("otherwise start anew: {steps}{edit}")))
+}
 
 /// `assessment` is what `recover-quorum` would do with these nodes.
 pub fn check_lost_quorum(

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::{Cluster, MembershipMode, ProcessRoles, QuorumVoters};
@@ -29,6 +30,7 @@ pub struct RecoverySettings {
     pub adds_voters: bool,
     /// The pods in `storage.formatEmptyDiskOf`.
     pub loss_accepted: Vec<String>,
+    pub read_at: SystemTime,
     /// The nodes that the person gives up.
     pub without: BTreeSet<NodeId>,
 }
@@ -48,14 +50,16 @@ const EPOCH_MARGIN: i32 = 1_000_000;
 const CLOCK_TOLERANCE_MS: i64 = 10_000;
 
 impl RecoverySettings {
-    pub fn new(cluster: &Cluster, without: BTreeSet<NodeId>) -> Self {
+    pub fn new(cluster: &Cluster, without: BTreeSet<NodeId>, now: SystemTime) -> Self {
+        let listed = cluster.format_empty_disk_of.iter().map(|entry| entry.pod.clone());
         let controllers = cluster.nodes(None).into_iter().filter(|node| node.pool.roles.is_controller());
         Self {
             kafka_version: cluster.kafka_version,
             is_dynamic: cluster.quorum != QuorumVoters::Static,
             controllers: controllers.map(|node| node.node_id).collect(),
             adds_voters: cluster.membership.controllers == MembershipMode::Auto,
-            loss_accepted: cluster.format_empty_disk_of.clone(),
+            loss_accepted: listed.filter(|pod| cluster.accepts_loss_of(pod, now)).collect(),
+            read_at: now,
             without,
         }
     }
@@ -88,7 +92,7 @@ impl RecoveryNode {
         self.has_data() && matches!(self.copy(), Some(MetadataCopy::Damaged { .. } | MetadataCopy::Unreadable(_)))
     }
 
-    fn has_data(&self) -> bool {
+    pub(super) fn has_data(&self) -> bool {
         self.report.as_ref().is_ok_and(|report| report.disk.has_data)
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::SystemTime;
 
 use crate::base::reporting::BoundedText;
 use crate::cluster::{Cluster, ClusterNode, MembershipMode, ProcessRoles, QuorumVoters};
@@ -90,14 +91,14 @@ const ID_LENGTH: usize = 8;
 const RETRYABLE_EXIT_CODE: i32 = 1;
 
 impl ReplacedNode {
-    pub fn new(cluster: &Cluster, node: &ClusterNode) -> Self {
+    pub fn new(cluster: &Cluster, node: &ClusterNode, now: SystemTime) -> Self {
         let pod = node.pod.to_string();
         let is_manual = cluster.membership.controllers != MembershipMode::Auto;
         Self {
             node_id: node.node_id,
             roles: node.pool.roles,
-            is_cluster_formed: cluster.formed,
-            is_loss_accepted: cluster.format_empty_disk_of.contains(&pod),
+            is_cluster_formed: cluster.is_formed(),
+            is_loss_accepted: cluster.accepts_loss_of(&pod, now),
             has_manual_vote: is_manual && cluster.quorum != QuorumVoters::Static,
             pod,
         }

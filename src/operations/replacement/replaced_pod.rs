@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -95,7 +95,7 @@ impl ReplacedPod<'_> {
         }
         let stop_blocker = Some("its stop was not checked".to_owned());
         let is_claim_missing = own_claims.len() < claim_names.len();
-        let node = ReplacedNode::new(&cluster, &node);
+        let node = ReplacedNode::new(&cluster, &node, SystemTime::now());
         let mut observed = ReplacementObservation { node, pod, disks, is_claim_missing, copies, stop_blocker };
         if let Some(own_pod) = own_pod
             && power == Some(MachinePower::On)

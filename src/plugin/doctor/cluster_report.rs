@@ -88,7 +88,7 @@ async fn follow_up(
     report.all.extend(settings.values().find_map(|settings| access::check_lockout(settings, &snapshots, &clients)));
     let published = session::published_data(session).await;
     if let Ok(published) = &published {
-        access::check_restore(&session.cluster, published, report);
+        access::check_restore(&session.cluster, published, &snapshots, report);
     }
 
     // These findings are added last, because they explain no fault of a node that runs.

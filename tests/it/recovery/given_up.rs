@@ -57,6 +57,7 @@ impl Electing {
         let leader = Some(QuorumLeader { node_id: node_id(0), epoch: EPOCH, voters: BTreeSet::new() });
         nodes[0].report = Ok(NodeReport { leader, ..report(MetadataCopy::Empty) });
         let settings = RecoverySettings {
+            read_at: std::time::SystemTime::UNIX_EPOCH,
             kafka_version: "4.4.0".parse().unwrap(),
             is_dynamic: false,
             controllers: (0..3).map(node_id).collect(),

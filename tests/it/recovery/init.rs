@@ -87,7 +87,7 @@ fn accepted_loss_starts_no_old_static_voter() {
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     write_segment(&cluster.path(DATA).join("__cluster_metadata-0"), 0, &batches(3, 0..20));
     write_record(&cluster, "complete", &[]);
-    cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+    cluster.accept_loss("demo-0");
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["[RecoveryCopyMovedAside]", "[EmptyDiskLeaderMissing]"]);
 
     // The check of the partitions is still waived.

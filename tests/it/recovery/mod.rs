@@ -4,7 +4,7 @@ mod copies;
 mod refusals;
 mod given_up;
 mod init;
-mod outdated;
+pub(crate) mod outdated;
 
 use std::fs;
 use std::ops::Range;

@@ -28,6 +28,12 @@ fn mount(cluster: &LocalCluster, log_ends: &str) {
     fs::write(file, log_ends).unwrap();
 }
 
+pub(crate) fn outdated_node() -> LocalCluster {
+    let cluster = node_with_log(3);
+    mount(&cluster, &log_ends(&cluster, 3, 50));
+    cluster
+}
+
 #[track_caller]
 fn check(cluster: &LocalCluster, log_ends: &str, must_wait: bool) {
     mount(cluster, log_ends);
@@ -60,7 +66,7 @@ fn hole_in_the_log_counts_only_before_the_record() {
 fn refusal_changes_nothing_and_prints_the_confirmation() {
     let cluster = node_with_log(3);
     mount(&cluster, &log_ends(&cluster, 3, 50));
-    cluster.edit("storage:\n", "storage:\n  formatEmptyDiskOf: [demo-0]\n");
+    cluster.accept_loss("demo-0");
     let before = cluster.files("pods");
     let output = cluster.init(&[POD_VARIABLE, ("POD_NAMESPACE", "prod")]);
     let command =

@@ -47,6 +47,7 @@ impl Loss {
             RecoveryNode { node_id: node_id(id), pod: format!("node-{id}"), roles, report: Ok(report) }
         };
         let settings = RecoverySettings {
+            read_at: std::time::SystemTime::UNIX_EPOCH,
             kafka_version: "4.4.0".parse().unwrap(),
             is_dynamic: true,
             controllers: (0..3).map(node_id).collect(),

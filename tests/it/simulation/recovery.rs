@@ -155,6 +155,7 @@ impl World {
         let is_away = |index: &usize| matches!(nodes[*index].pod, Pod::Off(_));
         let readable = (0..nodes.len()).filter(|index| !is_away(index)).map(|index| nodes[index].disk.log.len());
         let settings = RecoverySettings {
+            read_at: std::time::SystemTime::UNIX_EPOCH,
             kafka_version: "4.4.0".parse().unwrap(),
             is_dynamic,
             controllers: (0..controllers).map(node_id).collect(),

@@ -32,6 +32,11 @@ impl LocalCluster {
         fs::write(self.path("cluster.yaml"), settings.replace(from, to)).unwrap();
     }
 
+    /// Adds the pod to `formatEmptyDiskOf`, with the current time.
+    pub(crate) fn accept_loss(&self, pod: &str) {
+        self.edit("storage:\n", &format!("storage:\n  formatEmptyDiskOf: [{pod}@{}]\n", jiff::Timestamp::now()));
+    }
+
     /// Replaces the random loopback address in `host`.
     pub(crate) fn set_host(&self, host: &str) {
         let settings = fs::read_to_string(self.path("cluster.yaml")).unwrap();

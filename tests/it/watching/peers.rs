@@ -17,7 +17,11 @@ use crate::support::wait::wait_for;
 fn start_stand_in(cluster: &LocalCluster, pod: &str, node_id: i32, traffic: &AgentTraffic) -> StandInNode {
     let mut snapshot = healthy_snapshot(pod);
     snapshot.node.node_id = node_id.try_into().unwrap();
-    StandInNode::start(&cluster.path(&format!("pods/{pod}/run")), health::render_peer_status(&snapshot), traffic)
+    StandInNode::start(
+        &cluster.path(&format!("pods/{pod}/run")),
+        health::render_peer_status(&snapshot, snapshot.taken_at),
+        traffic,
+    )
 }
 
 /// Requests a verdict, and returns the links that the status has then.

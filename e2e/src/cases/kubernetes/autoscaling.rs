@@ -46,7 +46,8 @@ fn start(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     // All brokers lose their `emptyDir` when the rack restarts, so none can tell `init` that there are no partitions.
     manifests.remove_claims();
-    manifests.settings["storage"] = json!({"formatEmptyDiskOf": PODS[1..]});
+    let entries = Vec::from_iter(PODS[1..].iter().map(|pod| format!("{pod}@{}", jiff::Timestamp::now())));
+    manifests.settings["storage"] = json!({"formatEmptyDiskOf": entries});
 
     kafka.brokers = "events-broker";
     kafka.apply(&manifests.render())?;

@@ -221,7 +221,7 @@ impl<'a> RestorableCluster<'a> {
     }
 
     fn recovery_settings(&self) -> RecoverySettings {
-        RecoverySettings::new(&self.nodes.settings, BTreeSet::new())
+        RecoverySettings::new(&self.nodes.settings, BTreeSet::new(), std::time::SystemTime::now())
     }
 
     fn init(&mut self, pod: &str) -> Result<ProcessOutput> {

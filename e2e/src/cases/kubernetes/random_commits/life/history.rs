@@ -298,11 +298,12 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         if command.contains("ca-revision") {
             self.checker.rotations.clear();
         }
-        if command.contains("kraftlet remove") {
+        // These pods do not run, so `doctor` could not read their disks. If all are empty, it prints this command.
+        let removal = command.replace("kraftlet doctor", "kraftlet remove --confirm").replace("--cluster ", "");
+        if removal.contains("kraftlet remove") {
             self.uninstall()?;
             self.checker.forget_keys(&list_cas(self.kafka)?);
-            // The advised command only lists, and prints this one.
-            self.run_advised(&format!("{command} --confirm"), &[])?;
+            self.run_advised(&removal, &[])?;
             self.install()?;
         } else {
             self.run_advised(command, &backup)?;

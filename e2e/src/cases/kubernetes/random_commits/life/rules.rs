@@ -63,11 +63,13 @@ impl LifeChecker {
     }
 }
 
-/// `init` may only add files and update its note, and only if it succeeds.
+/// `init` may only add files and update its notes, and only if it succeeds.
 /// A format would give `meta.properties` another directory id.
 pub(super) fn check_disk(before: &DiskFiles, after: &DiskFiles, has_succeeded: bool) -> Result<()> {
     ensure!(
-        before.iter().all(|(path, content)| path.ends_with(ORIGIN_FILE) || after.get(path) == Some(content)),
+        before.iter().all(|(path, content)| path.ends_with(ORIGIN_FILE)
+            || path.ends_with("kraftlet-disks.json")
+            || after.get(path) == Some(content)),
         DISK_RULE
     );
     ensure!(has_succeeded || before == after, "{DISK_RULE}, although it has refused");

@@ -1,0 +1,43 @@
+//! Warns of a cluster that is installed again after its PVCs were deleted. Its record remains, so no node would start.
+//!
+//! This file does I/O.
+
+use kube::core::params::ListParams;
+use serde::Deserialize;
+
+use crate::cluster::{Cluster, Pool};
+use crate::inject::AdmissionRequest;
+use crate::kubernetes::{ApiClient, ApiResource, TENANT_PAGE_SIZE, object_name};
+use crate::state;
+use crate::workloads::KnownMetadata;
+
+#[derive(Deserialize)]
+struct ListedClaim {
+    metadata: KnownMetadata,
+}
+
+/// For a cluster that its record marks as formed. No warning if the PVCs cannot be listed, because `doctor` follows.
+pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluster: &Cluster) -> Vec<String> {
+    let AdmissionRequest { object, old_object, namespace, .. } = request;
+    let has_controllers = cluster.pool(object_name(object)).is_some_and(|pool| pool.roles.is_controller());
+    if !old_object.is_null() || !has_controllers || object.pointer("/spec/volumeClaimTemplates/0").is_none() {
+        return Vec::new();
+    }
+
+    // A PVC has the name of its template, and then that of its pod.
+    let suffixes = Vec::from_iter(cluster.pools.iter().flat_map(Pool::pods).map(|pod| format!("-{pod}")));
+    let mut has_claim = false;
+    let mut add = |claim: ListedClaim| has_claim |= suffixes.iter().any(|suffix| claim.metadata.name.ends_with(suffix));
+    let selection = ListParams::default().limit(TENANT_PAGE_SIZE);
+    let listed = async { api.for_each(&ApiResource::CLAIMS.in_namespace(namespace)?, selection, &mut add).await };
+    if listed.await.is_err() || has_claim {
+        return Vec::new();
+    }
+    let name = &cluster.name;
+    vec![
+        format!(
+            "cluster {name} has formed before, but has no PVC, so no node will start; if its records are needed, restore its volumes"
+        ),
+        format!("otherwise {}", state::steps_to_start_anew(Some(namespace), name)),
+    ]
+}
