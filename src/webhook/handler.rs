@@ -14,7 +14,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter};
-use crate::base::{HasReason, error_chain, lock, steady_now};
+use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
+use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRequest, PlanResult};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, SERVING_CA_CONFIG_MAP};
@@ -318,9 +319,15 @@ impl Webhook {
             && cluster.needs_record()
         {
             let record = SettingsChange { api: &self.api, request, count_read }.identity(&cluster.name).await?;
-            Arc::make_mut(cluster).set_mark_of(record.as_ref());
-            if cluster.is_formed() {
-                warnings = reinstallation::warnings(&self.api, request, cluster).await;
+            let mut marked = Cluster::clone(cluster);
+            marked.set_mark_of(record.as_ref());
+            if marked.is_formed() {
+                warnings = reinstallation::warnings(&self.api, request, &marked).await;
+            }
+            // A cluster that was admitted without PVCs must stay changeable after it has formed.
+            let stored = inject::stateful_set_warnings(&request.old_object, namespace, &marked, &config);
+            if !stored.is_err_and(|refusal| refusal.reason() == Reason::DiskEphemeral) {
+                *cluster = Arc::new(marked);
             }
         }
 

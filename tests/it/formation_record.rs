@@ -1,5 +1,7 @@
-//! What the webhook records when it admits a pod of a cluster with its own `clusterId`.
+//! What the webhook records of a cluster with its own `clusterId`, and what its checks make of that record.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -154,6 +156,19 @@ async fn checks_of_a_stateful_set_follow_the_record_alone() {
             assert_eq!(response["status"]["reason"].as_str(), want, "{is_formed} {response}");
         }
     }
+
+    // An update is refused only if the `emptyDir` is new.
+    let objects = cluster(3);
+    create_set(&objects, true, |_| ()).await;
+    let mut set = example("StatefulSet");
+    on_empty_dir(&mut set["spec"]);
+    let mut on_claim = set.clone();
+    on_claim["spec"]["template"]["spec"]["volumes"] = json!([claim()]);
+    for (old, want) in [(&set, true), (&on_claim, false)] {
+        let resource = json!({"resource": "statefulsets"});
+        let request = json!({"uid": "1", "resource": resource, "namespace": "prod", "object": set, "oldObject": old});
+        assert_eq!(review(&replica(&objects), request).await["allowed"], want);
+    }
 }
 
 #[tokio::test]
@@ -168,5 +183,37 @@ async fn installation_without_its_disks_gets_a_warning() {
         let warnings = create_set(&objects, is_formed, |_| ()).await["warnings"].to_string();
         let steps = "`kubectl kraftlet remove events -n prod --confirm`, and install it again";
         assert_eq!(warnings.contains(steps), want, "{warnings}");
+    }
+}
+
+#[tokio::test]
+async fn deleted_mark_is_restored_without_a_new_pod() {
+    let objects = cluster(3);
+    // The stand-in has one response for its status and for the ends of the logs.
+    let mut response = status(OWN_ID, "Healthy", Some(1));
+    response["formatVersion"] = json!(1);
+    response["clusterId"] = json!(OWN_ID);
+    response["nodes"] = json!({"0": {"epoch": 1, "endOffset": 9}});
+    run_pod(&objects, response, claim()).await;
+    objects.edit(RUNNING_POD, |pod| {
+        pod["metadata"]["namespace"] = json!("prod");
+        pod["metadata"]["annotations"] = json!({"kraftlet.dev/cluster": "events"});
+    });
+
+    let is_marked = || objects.get(STATE).is_some_and(|state| state["data"]["events.identity.json"].is_string());
+    let marked_twice = async {
+        for _ in 0..2 {
+            let mut polls = tokio::time::interval(Duration::from_millis(50));
+            while !is_marked() {
+                polls.tick().await;
+            }
+            objects.remove(STATE);
+        }
+    };
+    let webhook = replica(&objects);
+    tokio::select! {
+        () = webhook.keep_state() => panic!("the webhook has ended"),
+        // The next round of all records follows only after five minutes.
+        marked = tokio::time::timeout(Duration::from_mins(2), marked_twice) => marked.unwrap(),
     }
 }

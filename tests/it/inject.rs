@@ -155,8 +155,10 @@ fn settings_in_other_files_are_found() {
     assert_eq!((code, out), (0, format!("{deployment}---\n{settings}")));
     assert_eq!(
         output,
-        "warning: a.yaml: Deployment events: its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed\n\
-         Deployment events: skipped: it is no StatefulSet or Pod\n"
+        format!(
+            "warning: a.yaml: Deployment events: its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed\n\
+         Deployment events: skipped: it is no StatefulSet or Pod\n{MARK_NOTE}\n"
+        )
     );
     let (code, out, output) = inject([&with_tab, set]);
     assert_eq!((code, out.as_str()), (64, ""));

@@ -282,3 +282,11 @@ fn printed_patch_accepts_an_old_disk() {
     run_printed(&cluster, &init(&cluster, "demo-0", 1, &["[DiskOutdated]"]), "kubectl patch");
     init(&cluster, "demo-0", 0, &[]);
 }
+
+#[test]
+fn printed_patch_stores_the_record_of_a_recovery() {
+    let cluster = crate::recovery::init::node_that_misses_its_record();
+    run_printed(&cluster, &init(&cluster, "demo-0", 1, &["[RecoveryRecordMissing]"]), "kubectl patch");
+    // That record also shows that the cluster has formed.
+    explain_and_init(&cluster, 0, &[]);
+}

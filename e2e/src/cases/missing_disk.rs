@@ -26,6 +26,7 @@ const KUBECTL: &str = r#"kubectl() { [ "${*:1:6}" = "exec -i broker-0 -n default
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
         TestCase::standalone(CaseTag::Kafka, "kafka/missing-disk/edit-alone", 4, edit_alone),
+        TestCase::standalone(CaseTag::Kafka, "kafka/missing-disk/new-quorum", 4, new_quorum),
         TestCase::standalone(CaseTag::Kafka, "kafka/missing-disk/entry-left-behind", 4, entry_left_behind),
         TestCase::standalone(CaseTag::Kafka, "kafka/missing-disk/dropped", 4, dropped),
         TestCase::standalone(CaseTag::Kafka, "kafka/missing-disk/removed", 2, removed),
@@ -51,6 +52,34 @@ fn edit_alone(context: &CaseContext<'_>) -> Result<()> {
         waiting.push(LAST);
     }
     start_and_read(context, &mut cluster, &waiting)
+}
+
+/// The only controller is the majority. `kafka/recover-quorum` continues from the state at the end.
+fn new_quorum(context: &CaseContext<'_>) -> Result<()> {
+    let mut cluster = stopped_brokers(context, 1)?;
+    cluster.node_mut(CONTROLLER)?.kafka.stop()?;
+    cluster.remove_record()?;
+    fs::remove_dir_all(cluster.node(CONTROLLER)?.data_folder())?;
+    cluster.start_pod(CONTROLLER)?;
+    context.eventually("the empty disk has formed a new quorum", || {
+        ensure!(cluster.node(CONTROLLER)?.agent()?.status()?["quorum"]["leader"] == 0, "it has no leader");
+        Ok(())
+    })?;
+
+    // Its disk shows that to a new pod too.
+    cluster.set_formed()?;
+    cluster.stop_pod(CONTROLLER)?;
+    cluster.start_pod(CONTROLLER)?;
+    context.eventually("its new agent has seen the leader", || {
+        ensure!(cluster.node(CONTROLLER)?.agent()?.status()?["quorum"]["leader"] == 0, "it has not");
+        Ok(())
+    })?;
+    for pod in [SURVIVOR, LAST] {
+        let output = cluster.try_init(pod, &cluster.settings_file(), &[])?.output();
+        let is_refused = output.contains("[EmptyDiskTakenForNew]") && output.contains("give them empty disks again");
+        context.verify_observed(&format!("{pod} does not start"), is_refused, output)?;
+    }
+    Ok(())
 }
 
 fn entry_left_behind(context: &CaseContext<'_>) -> Result<()> {

@@ -30,6 +30,14 @@ pub(super) fn write_record(cluster: &LocalCluster, stage: &str, empty_brokers: &
     fs::write(cluster.path(RECOVERY_KEY), record.to_string()).unwrap();
 }
 
+pub(crate) fn node_that_misses_its_record() -> LocalCluster {
+    let cluster = node_with_log(EPOCH + 1);
+    write_record(&cluster, "complete", &[]);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    fs::remove_file(cluster.path(RECOVERY_KEY)).unwrap();
+    cluster
+}
+
 #[test]
 fn old_copy_is_moved_aside_and_loses_its_vote() {
     let cluster = node_with_log(3);

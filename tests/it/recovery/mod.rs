@@ -3,7 +3,7 @@
 mod copies;
 mod refusals;
 mod given_up;
-mod init;
+pub(crate) mod init;
 pub(crate) mod outdated;
 
 use std::fs;
