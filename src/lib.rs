@@ -141,8 +141,9 @@
 //!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
 //! 10. The agent shortens a retention only to a value that a changed line of the settings names. That covers time, bytes,
 //!     local retention and the cleanup policy. A removal that would shorten one waits for the pod's restart, and a key
-//!     whose line is unchanged gets no other value (`src/operations/properties/next_value.rs`). No start lets a retention
-//!     fall to Kafka's default (`src/node/retention_note.rs`).
+//!     whose line is unchanged gets no other value (`src/operations/properties/next_value.rs`). No broker keeps less than at its
+//!     last start unless a new or changed line says so (`src/cluster/broker_retention.rs`), and a line for records takes
+//!     effect or is refused (`src/cluster/dead_lines.rs`). `tests/it/simulation/retention` searches for exceptions.
 //!
 //! # From a pod to its injection
 //!

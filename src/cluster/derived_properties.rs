@@ -11,7 +11,7 @@ use crate::cluster::certificate_names::external_names;
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::{ClientAuth, SecurityProtocol};
 use crate::cluster::model::{Cluster, ClusterNode, QuorumVoters};
-use crate::cluster::pool::Pool;
+use crate::cluster::pool::{Pool, ProcessRoles};
 use crate::cluster::property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::settings::{Authorizer, ReloadSetting, StoreType};
@@ -36,7 +36,7 @@ pub(super) fn derived_lines(
     let mut lines = identity_lines(cluster, context.node)?;
     lines.extend(listener_lines(cluster, context.node)?);
     lines.extend(security_lines(cluster, context));
-    lines.extend(replication_lines(cluster, context.node));
+    lines.extend(replication_lines(cluster, context.node.pool.roles));
     Ok(lines)
 }
 
@@ -192,14 +192,14 @@ pub(crate) fn store_lines(
 }
 
 /// As many replicas as there are brokers, up to three. With three, writes succeed while one replica is missing.
-fn replication_lines(cluster: &Cluster, node: &ClusterNode) -> Vec<PropertyLine> {
+pub(crate) fn replication_lines(cluster: &Cluster, roles: ProcessRoles) -> Vec<PropertyLine> {
     let brokers = cluster.pools.iter().filter(|pool| pool.roles.is_broker()).flat_map(Pool::pods).count();
     let replicas = brokers.clamp(1, 3).to_string();
     let in_sync = if brokers >= 3 { "2" } else { "1" };
     let default = |key: &str, value: &str| PropertyLine::new(key, value, PropertyOrigin::Default);
     // Controllers need these two as well: since 4.1 they write min.insync.replicas into the metadata log (KIP-966).
     let mut lines = vec![default("default.replication.factor", &replicas), default("min.insync.replicas", in_sync)];
-    if node.pool.roles.is_broker() {
+    if roles.is_broker() {
         lines.push(default("offsets.topic.replication.factor", &replicas));
         lines.push(default("transaction.state.log.replication.factor", &replicas));
         lines.push(default("transaction.state.log.min.isr", in_sync));

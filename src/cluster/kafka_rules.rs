@@ -126,24 +126,14 @@ pub fn rejected_properties(lines: &[PropertyLine], version: KafkaVersion, strict
     messages(lines, version).filter(|(effect, _)| is_refused(effect)).map(|(_, message)| message).collect()
 }
 
-/// A message for each line that Kafka ignores, although it is plainly meant to decide the fate of records. A newer release
-/// than the known ones may have any key.
-pub(crate) fn misspelt_for_records(lines: &[PropertyLine], version: KafkaVersion) -> Vec<String> {
-    let is_misspelt = |line: &&PropertyLine| {
-        version.is_known()
-            && is_misspelt_for_records(&line.key, &kafka::config_line_effect(version, &line.key, &line.value))
-    };
-    let misspelt = Vec::from_iter(lines.iter().filter(is_misspelt).cloned());
-    messages(&misspelt, version).map(|(_, message)| message).collect()
-}
-
-/// A refusal for each of those that a change adds. A cluster that runs with one can still make other changes.
-pub(crate) fn added_misspellings(before: &[PropertyLine], now: &[PropertyLine], version: KafkaVersion) -> Vec<Finding> {
-    let known = BTreeSet::from_iter(before.iter().map(|line| &line.key));
-    let added = now.iter().filter(|line| !known.contains(&line.key)).take(MAX_LINES_OUTSIDE_POD);
-    let refusal =
-        |message| Finding::refusal(Reason::PropertiesUnused, format!("want a correct key in place of {message}"));
-    misspelt_for_records(&Vec::from_iter(added.cloned()), version).into_iter().map(refusal).collect()
+/// A message if Kafka ignores the line, although it is plainly meant to decide the fate of records. A newer release than the
+/// known ones may have any key.
+pub(super) fn misspelling_for_records(line: &PropertyLine, version: KafkaVersion) -> Option<String> {
+    let effect = kafka::config_line_effect(version, &line.key, &line.value);
+    if !version.is_known() || !is_misspelt_for_records(&line.key, &effect) {
+        return None;
+    }
+    messages(std::slice::from_ref(line), version).next().map(|(_, message)| message)
 }
 
 /// A warning or a note for each line that Kafka would ignore, with the line's origin.

@@ -22,6 +22,8 @@ pub struct WantedProperties {
     pub values: BTreeMap<&'static str, WantedValue>,
     /// From [`live_revision`].
     pub revision: Fingerprint,
+    /// The message about the first line for records that has no effect.
+    pub dead_line: Option<String>,
     /// Before that, the agent cannot tell a changed line from one that a removal has uncovered.
     has_read_settings: bool,
 }
@@ -102,6 +104,7 @@ impl WantedProperties {
             properties: file.clone(),
             values,
             revision: live_revision(cluster),
+            dead_line: None,
             has_read_settings: false,
         }
     }

@@ -35,6 +35,7 @@ mod server_properties;
 mod live_properties;
 mod kafka_rules;
 mod property_check;
+mod broker_retention;
 mod value_rules;
 mod password_references;
 mod security_rules;
@@ -44,6 +45,7 @@ mod access_rules;
 mod denied_clients;
 mod topology_rules;
 mod property_readers;
+mod dead_lines;
 mod node_properties;
 mod validate;
 mod parse;
@@ -54,6 +56,7 @@ mod change;
 
 pub use accepted_loss::AcceptedLoss;
 pub use access_rules::{broker_lines, ineffective_right};
+pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{
@@ -62,12 +65,14 @@ pub use certificate_names::{
 };
 pub use change::members::{check_voters, id_refusal};
 pub(crate) use change::pool_lines::{pool_properties, shortened_in_any_pool};
-pub(crate) use change::properties::shorter_retentions;
+pub(crate) use change::records::{new_pool_refusals, shorter_retentions};
 pub(crate) use change::rules::changed_staged_key;
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
 pub use change::update::{PoolVariables, SettingsUpdate, VariableLines};
 pub use client_policy::ClientPolicy;
 pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
+pub(crate) use dead_lines::added_dead_lines;
+pub use dead_lines::{DeadLine, PodLines, dead_lines, dead_lines_of_node};
 pub(crate) use denied_clients::needs_acls;
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{
@@ -84,7 +89,6 @@ pub(crate) use image::entry_point::{is_from_service_link, variable_key};
 pub use image::profile::ImageProfile;
 pub use input_files::{random_identity, read_file, read_folder, read_no_follow, read_standard_input};
 pub use jmx_exporter::{JMX_EXPORTER_VARIABLE, JMX_FILES, JMX_IMAGE_FOLDER, names_jmx_file};
-pub(crate) use kafka_rules::{added_misspellings, misspelt_for_records};
 pub use kafka_rules::{ignored_properties, rejected_properties};
 pub use kafka_tools::{TOOL_SCRIPT_FILE, tool_properties, tool_script};
 pub use listener::Listener;
@@ -96,7 +100,7 @@ pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
 pub(crate) use model::EXAMPLE_HOST_IP;
 pub use model::{Cluster, ClusterNode, QuorumVoters};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
-pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warnings, pool_token_defects};
+pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warning, pool_token_defects};
 pub use parse::{max_memory_bytes, parse_known_settings, parse_settings, settings_schema};
 pub use password_references::{
     has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, placeholders_of_other_roles,
@@ -114,8 +118,7 @@ pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub(crate) use property_keys::{key_rejection, origin_of_value};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences, without_passwords};
 pub use property_readers::misplaced_properties;
-pub use record_keys::decides_fate_of_records;
-pub(crate) use retention::RETENTION_DEFAULTS;
+pub use record_keys::{decides_fate_of_records, kafka_default, protects_less};
 pub use retention::{CLEANUP_POLICY, RETENTION_TIME, is_retention, keeps_less, keeps_more};
 pub use schema_check::nearest_name;
 pub use security_rules::authorizer_conflict;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::base::{Finding, HasReason, Reason, Severity};
+use crate::cluster::dead_lines::{DeadLine, dead_lines_of_node};
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::kafka_rules::MAX_LINES_OUTSIDE_POD;
 use crate::cluster::model::Cluster;
@@ -89,7 +90,7 @@ pub fn pool_warnings(
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
     warnings.extend(property_readers::misplaced_properties(cluster, &[]).iter().map(render));
-    warnings.extend(new_cluster_warnings(&checked.properties.lines, cluster));
+    warnings.extend(dead_lines_of_node(cluster, pool, &checked.properties).iter().map(new_cluster_warning));
 
     for ignored in kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version) {
         // With `strictProperties`, most of these are among the refusals.
@@ -104,10 +105,8 @@ pub fn pool_warnings(
     warnings
 }
 
-/// A warning for each of these lines that `init` refuses only in a new cluster.
-pub(crate) fn new_cluster_warnings(lines: &[PropertyLine], cluster: &Cluster) -> Vec<String> {
-    let misspelt = kafka_rules::misspelt_for_records(lines, cluster.kafka_version);
-    misspelt.iter().map(|message| format!("{INIT_WILL_REFUSE}in a new cluster, {message}")).collect()
+pub(crate) fn new_cluster_warning(dead: &DeadLine) -> String {
+    format!("{INIT_WILL_REFUSE}in a new cluster, {}", dead.message)
 }
 
 /// Why `init` would refuse the first pod of a pool, or close a login, unless one of its files has another line.

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 
+use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::kafka;
+use crate::kafka::MIN_INSYNC_REPLICAS;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct PropertyLine {
@@ -37,6 +40,9 @@ pub struct PropertyDifference {
     pub after: Option<String>,
 }
 
+/// The sections of `properties`, and the names of the properties files.
+pub(super) const GROUPS: [&str; 4] = ["all", "broker", "controller", "combined"];
+
 impl PropertyLine {
     pub fn new(key: impl Into<String>, value: impl Into<String>, origin: PropertyOrigin) -> Self {
         Self { key: key.into(), value: value.into(), origin }
@@ -46,9 +52,47 @@ impl PropertyLine {
     pub fn render(&self) -> String {
         kafka::render_property(&self.key, &self.value)
     }
+
+    /// As in the settings, for a message. Not for secrets.
+    pub(crate) fn quoted(&self) -> String {
+        format!("`{}: {:.120}`", self.key, if self.value.is_empty() { "\"\"" } else { &self.value })
+    }
+
+    /// Whether a node with these roles gets the line.
+    pub(crate) fn is_for(&self, roles: ProcessRoles) -> bool {
+        applies(self.origin.group(), &self.key, roles)
+    }
+}
+
+/// Whether a key of the group `all`, or of that of a role, is for a node with these roles.
+pub(super) fn applies(group: &str, key: &str, roles: ProcessRoles) -> bool {
+    // Since 4.1 the active controller stores its own value for all brokers, at the first start (KIP-966).
+    let is_for_brokers = roles == ProcessRoles::Controller && group == "broker" && key == MIN_INSYNC_REPLICAS;
+    group == "all" || group == roles.short_name() || is_for_brokers
 }
 
 impl PropertyOrigin {
+    /// Reads what `Display` prints for a line of a user.
+    pub fn of_user(text: &str) -> Option<Self> {
+        match text.split_once(' ')? {
+            ("settings", section) => {
+                GROUPS.into_iter().find(|group| section == format!("properties.{group}")).map(Self::Settings)
+            }
+            ("file", path) => Some(Self::File(path.to_owned())),
+            ("env", variable) => Some(Self::Environment(variable.to_owned())),
+            _ => None,
+        }
+    }
+
+    /// `all`, or the role whose section or file this is.
+    pub(crate) fn group(&self) -> &str {
+        match self {
+            Self::Settings(group) => group,
+            Self::File(path) => Path::new(path).file_stem().and_then(|stem| stem.to_str()).unwrap_or_default(),
+            Self::Default | Self::Derived | Self::Environment(_) => "all",
+        }
+    }
+
     /// The name in `--output json`.
     pub fn name(&self) -> &'static str {
         match self {

@@ -3,14 +3,12 @@
 //! Such a property is not passed on, because that would change running clusters with an upgrade of kraftlet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use crate::base::{Finding, Reason};
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_check::property_warning;
-use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::cluster::server_properties::{properties_from_files, properties_from_settings};
+use crate::cluster::property_line::PropertyLine;
 
 /// The keys with which the active controller decides for the whole cluster. A `*` matches any text.
 ///
@@ -93,13 +91,13 @@ const OF_ONE_NODE: &[&str] = &[
 const KEYS_IN_A_WARNING: usize = 3;
 
 /// Warnings for the keys of a role that the nodes of another role read, and have no value of their own for.
-/// `files` are those in `propertiesFolder`, if they are known.
-pub fn misplaced_properties(cluster: &Cluster, files: &[(&Path, &[u8])]) -> Vec<Finding> {
+/// `of_files` are the lines in `propertiesFolder`, if they are known.
+pub fn misplaced_properties(cluster: &Cluster, of_files: &[PropertyLine]) -> Vec<Finding> {
+    let lines = [&cluster.properties.all_lines(), of_files].concat();
     let mut by_roles = BTreeMap::new();
     for roles in BTreeSet::from_iter(cluster.pools.iter().map(|pool| pool.roles)) {
-        let mut lines = properties_from_settings(&cluster.properties, roles);
-        lines.extend(properties_from_files(files.iter().copied(), roles).unwrap_or_default());
-        by_roles.insert(roles, BTreeMap::from_iter(lines.into_iter().map(|line| (line.key.clone(), line))));
+        let own = lines.iter().filter(|line| line.is_for(roles));
+        by_roles.insert(roles, BTreeMap::from_iter(own.map(|line| (&line.key, line))));
     }
     let mut missing: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for (&given, lines) in &by_roles {
@@ -119,12 +117,14 @@ pub fn misplaced_properties(cluster: &Cluster, files: &[(&Path, &[u8])]) -> Vec<
     findings
 }
 
+/// Whether nodes with these roles read a key that decides the fate of records.
+pub(super) fn is_read_by(key: &str, roles: ProcessRoles) -> bool {
+    matches_any(OF_BOTH, key)
+        || if matches_any(OF_CONTROLLERS, key) { roles.is_controller() } else { roles.is_broker() }
+}
+
 fn is_only_for(roles: ProcessRoles, line: &PropertyLine) -> bool {
-    match &line.origin {
-        PropertyOrigin::Settings(group) => *group == roles.short_name(),
-        PropertyOrigin::File(path) => Path::new(path).file_stem().is_some_and(|stem| stem == roles.short_name()),
-        PropertyOrigin::Default | PropertyOrigin::Derived | PropertyOrigin::Environment(_) => false,
-    }
+    line.origin.group() == roles.short_name()
 }
 
 /// Whether nodes with the roles `other` need a key that is set for those with the roles `given`.

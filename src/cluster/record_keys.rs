@@ -1,20 +1,34 @@
 //! The keys that decide the fate of records: retention, cleanup, replication and flushing.
 
-use crate::cluster::dynamic_configs::smallest_unit_key;
-use crate::cluster::retention::is_retention;
+use crate::cluster::dynamic_configs::{in_smallest_unit, smallest_unit_key};
+use crate::cluster::property_line::PropertyLine;
+use crate::cluster::retention::{RETENTION_DEFAULTS, keeps_less};
 use crate::kafka::{ConfigLineEffect, MIN_INSYNC_REPLICAS};
 
-/// Those beside the retentions, and the replication of Kafka's own topics.
-const OTHER_KEYS: [&str; 8] = [
-    "default.replication.factor",
-    "log.cleaner.enable",
-    "log.cleaner.max.compaction.lag.ms",
-    "log.flush.interval.messages",
-    "log.flush.interval.ms",
-    "log.flush.scheduler.interval.ms",
-    MIN_INSYNC_REPLICAS,
-    "unclean.leader.election.enable",
+/// The keys for the number of copies, each with Kafka's default.
+const REPLICA_DEFAULTS: [(&str, &str); 7] = [
+    ("default.replication.factor", "1"),
+    (MIN_INSYNC_REPLICAS, "1"),
+    ("offsets.topic.replication.factor", "3"),
+    ("share.coordinator.state.topic.min.isr", "2"),
+    ("share.coordinator.state.topic.replication.factor", "3"),
+    ("transaction.state.log.min.isr", "2"),
+    ("transaction.state.log.replication.factor", "3"),
 ];
+
+const OTHER_DEFAULTS: [(&str, &str); 6] = [
+    ("log.cleaner.enable", "true"),
+    ("log.cleaner.max.compaction.lag.ms", NO_LIMIT),
+    ("log.flush.interval.messages", NO_LIMIT),
+    ("log.flush.interval.ms", NO_LIMIT),
+    ("log.flush.scheduler.interval.ms", NO_LIMIT),
+    (UNCLEAN_ELECTION, "false"),
+];
+
+const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
+/// `Long.MAX_VALUE`.
+const NO_LIMIT: &str = "9223372036854775807";
 
 /// The words that people put before a subject. The key of a plug-in begins with a name of its own.
 const SCOPES: [&str; 17] = [
@@ -55,10 +69,23 @@ const SUBJECTS: [&str; 12] = [
 /// Whether this key of Kafka decides how long records are kept, on how many brokers, or when they reach the disk. Keys that
 /// only tune that work, such as `log.cleaner.threads`, do not.
 pub fn decides_fate_of_records(key: &str) -> bool {
-    let is_of_own_topic = ["offsets.topic.", "transaction.state.log.", "share.coordinator.state.topic."]
-        .iter()
-        .any(|topic| matches!(key.strip_prefix(topic), Some("replication.factor" | "min.isr")));
-    is_retention(smallest_unit_key(key)) || OTHER_KEYS.contains(&key) || is_of_own_topic
+    kafka_default(key).is_some()
+}
+
+/// The default of such a key, in its smallest unit.
+pub fn kafka_default(key: &str) -> Option<&'static str> {
+    let mut all = RETENTION_DEFAULTS.into_iter().chain(REPLICA_DEFAULTS).chain(OTHER_DEFAULTS);
+    all.find(|(known, _)| *known == smallest_unit_key(key)).map(|(_, default)| default)
+}
+
+/// Whether `line` keeps fewer records than the `other` one for the same setting, or keeps them on fewer brokers.
+pub fn protects_less(line: &PropertyLine, other: &PropertyLine) -> bool {
+    let key = smallest_unit_key(&line.key);
+    let [value, other] = [line, other].map(|line| in_smallest_unit(&line.key, &line.value).to_lowercase());
+    if REPLICA_DEFAULTS.iter().any(|(known, _)| *known == key) {
+        return matches!([value, other].map(|text| text.parse::<i64>()), [Ok(value), Ok(other)] if value < other);
+    }
+    keeps_less(key, &value, &other) || (key == UNCLEAN_ELECTION && value == "true" && other == "false")
 }
 
 /// Whether Kafka ignores a key with this `effect`, although it is plainly meant to decide the fate of records.
@@ -102,7 +129,7 @@ mod tests {
                 assert_eq!(decides_fate_of_records(key), want, "{key}");
             }
         };
-        check(&OTHER_KEYS.join(" "), true);
+        REPLICA_DEFAULTS.into_iter().chain(OTHER_DEFAULTS).for_each(|(key, _)| check(key, true));
         check("log.retention.hours log.retention.bytes log.cleanup.policy offsets.retention.minutes", true);
         check("offsets.topic.replication.factor transaction.state.log.min.isr", true);
         check("log.cleaner.threads log.retention.check.interval.ms num.replica.fetchers num.partitions", false);

@@ -7,10 +7,9 @@ use crate::base::{Reason, ReportedError, decode_text};
 use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, keys_in_all_units, smallest_unit_key};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
-use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::property_line::{GROUPS, PropertyLine, PropertyOrigin, applies};
 use crate::cluster::settings::PropertiesByRole;
 use crate::kafka;
-use crate::kafka::MIN_INSYNC_REPLICAS;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerProperties {
@@ -20,6 +19,8 @@ pub struct ServerProperties {
     pub secrets: Vec<PropertyLine>,
     /// The lines that a later one with the same key has replaced, without passwords.
     pub replaced: Vec<PropertyLine>,
+    /// The lines in the sections and files of other roles, without passwords.
+    pub of_other_roles: Vec<PropertyLine>,
 }
 
 /// The name of the file with the passwords. It is in the run folder.
@@ -34,6 +35,18 @@ impl ServerProperties {
         merge_properties(Path::new(""), Vec::new(), lines)
     }
 
+    /// The same for the lines of all roles, in any order of their origins.
+    pub(crate) fn of_roles(mut lines: Vec<PropertyLine>, roles: ProcessRoles) -> Self {
+        lines.sort_by(|one, other| one.origin.cmp(&other.origin));
+        let own = lines.extract_if(.., |line| line.is_for(roles)).collect();
+        Self::of_user(own).with_other_roles(lines)
+    }
+
+    pub fn with_other_roles(self, mut lines: Vec<PropertyLine>) -> Self {
+        lines.retain(|line| !property_keys::is_secret(&line.key));
+        Self { of_other_roles: lines, ..self }
+    }
+
     /// The value of each key, with the passwords instead of the references to them.
     pub fn values(&self) -> BTreeMap<&str, &str> {
         self.lines.iter().chain(&self.secrets).map(|line| (line.key.as_str(), line.value.as_str())).collect()
@@ -45,9 +58,16 @@ impl ServerProperties {
         keys.iter().find_map(|key| self.lines.get(self.lines.binary_search_by(|line| line.key.cmp(key)).ok()?))
     }
 
-    /// Whether the line in use was added or changed since `before`, and not only uncovered by the removal of another one.
+    /// Whether the line in use was added or changed since `before`. It was not if the removal of another one has uncovered
+    /// it, or if it was there for another role.
     pub(crate) fn uses_new_line(&self, key: &str, before: &Self) -> bool {
-        self.line_in_use(key).is_some_and(|line| self.count(line) > before.count(line))
+        let Some(used) = self.line_in_use(key) else { return false };
+        let count = |properties: &Self| {
+            let all = properties.lines.iter().chain(&properties.replaced);
+            let same = all.filter(|line| line.key == used.key && line.value == used.value);
+            same.filter(|line| !before.of_other_roles.contains(line)).count()
+        };
+        count(self) > count(before)
     }
 
     /// A message for each line of the settings that has no effect, because a variable, a file or another unit has another
@@ -65,11 +85,6 @@ impl ServerProperties {
             }
         }
         messages
-    }
-
-    fn count(&self, line: &PropertyLine) -> usize {
-        let all = self.lines.iter().chain(&self.replaced);
-        all.filter(|other| other.key == line.key && other.value == line.value).count()
     }
 }
 
@@ -94,46 +109,30 @@ impl PropertiesByRole {
 
 /// The properties in the settings for a node with these roles: first `all`, then those of the role.
 pub fn properties_from_settings(properties: &PropertiesByRole, roles: ProcessRoles) -> Vec<PropertyLine> {
-    let mut lines = Vec::new();
-    for (name, properties) in properties.by_name() {
-        let applied = properties.iter().filter(|(key, _)| applies(name, key, roles));
-        lines.extend(applied.map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings(name))));
-    }
-    lines
+    properties.all_lines().into_iter().filter(|line| line.is_for(roles)).collect()
 }
 
-/// Whether a key of the group `all`, or of that of a role, is for a node with these roles.
-fn applies(group: &str, key: &str, roles: ProcessRoles) -> bool {
-    // Since 4.1 the active controller stores its own value for all brokers, at the first start (KIP-966).
-    let is_for_brokers = roles == ProcessRoles::Controller && group == "broker" && key == MIN_INSYNC_REPLICAS;
-    group == "all" || group == roles.short_name() || is_for_brokers
-}
-
-/// The properties in `all.properties` and `<role>.properties`, or the findings in any file. `files` are sorted by name.
-/// Those of other roles are checked as well: an error there would only appear when a node of that role starts.
+/// The properties in `all.properties` and in the files of all roles, or the findings in any file. `files` are sorted by name.
 pub fn properties_from_files<'a>(
     files: impl IntoIterator<Item = (&'a Path, &'a [u8])>,
-    roles: ProcessRoles,
 ) -> Result<Vec<PropertyLine>, Vec<String>> {
     let mut lines = Vec::new();
     let mut findings = Vec::new();
     for (path, bytes) in files {
         let file = path.display().to_string();
         let stem = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_suffix(".properties"));
-        let Some(role @ ("all" | "broker" | "controller" | "combined")) = stem else {
+        if !stem.is_some_and(|stem| GROUPS.contains(&stem)) {
             let want = "want all.properties, broker.properties, controller.properties or combined.properties";
             findings.push(format!("{file}: {want}"));
             continue;
-        };
+        }
         let pairs = parse_file(bytes).unwrap_or_else(|error| {
             findings.push(format!("{file}: {error}"));
             Vec::new()
         });
         for (key, value) in pairs {
             findings.extend(property_keys::key_rejection(&key).map(|message| format!("{file}: {message}")));
-            if applies(role, &key, roles) {
-                lines.push(PropertyLine::new(key, value, PropertyOrigin::File(file.clone())));
-            }
+            lines.push(PropertyLine::new(key, value, PropertyOrigin::File(file.clone())));
         }
     }
     if findings.is_empty() { Ok(lines) } else { Err(findings) }
@@ -166,7 +165,7 @@ pub fn merge_properties(
     replaced.retain(|line| !property_keys::is_secret(&line.key));
 
     let secrets = take_secrets(&mut by_key, run_folder);
-    ServerProperties { lines: by_key.into_values().collect(), secrets, replaced }
+    ServerProperties { lines: by_key.into_values().collect(), secrets, replaced, of_other_roles: Vec::new() }
 }
 
 /// Replaces each plain-text password by a reference to [`SECRETS_FILE`] (KIP-297, KIP-421), whose lines it returns.
@@ -280,7 +279,7 @@ mod tests {
             (Path::new("/p/brokr.properties"), b""),
             (Path::new("/p/controller.properties"), b"a=\\u00"),
         ];
-        let findings = properties_from_files(files, ProcessRoles::Broker).unwrap_err();
+        let findings = properties_from_files(files).unwrap_err();
         assert_eq!(findings.len(), 3, "{findings:?}");
         assert_eq!(
             findings[0],
@@ -295,8 +294,8 @@ mod tests {
             (Path::new("/p/broker.properties"), b"a=2"),
             (Path::new("/p/combined.properties"), b"a=3"),
         ];
-        let lines: Vec<String> =
-            properties_from_files(files, ProcessRoles::Combined).unwrap().iter().map(PropertyLine::render).collect();
-        assert_eq!(lines, ["a=1", "a=3"]);
+        let properties = ServerProperties::of_roles(properties_from_files(files).unwrap(), ProcessRoles::Combined);
+        let parts = [properties.lines, properties.replaced, properties.of_other_roles];
+        assert_eq!(parts.map(|lines| String::from_iter(lines.iter().map(PropertyLine::render))), ["a=3", "a=1", "a=2"]);
     }
 }

@@ -11,6 +11,7 @@ use crate::doctor::explanation;
 use crate::doctor::node_files::{DoctorNodes, NodeFiles};
 use crate::doctor::observation::ClusterObservation;
 use crate::doctor::quorum::ObservedQuorum;
+use crate::node::RetentionNote;
 
 impl ClusterObservation<'_> {
     /// Runs every check of every node.
@@ -37,6 +38,10 @@ impl ClusterObservation<'_> {
         report.add_checks(2 * self.agents.len(), agents::check_agents(&self.agents, &report.all, now));
 
         explanation::explain(&mut report, &self.agents, None, now);
+
+        // These explain no fault of a node.
+        let dead_lines = self.node_files.iter().flat_map(|local| local.inputs.dead_lines());
+        report.all.extend(properties::dead_lines(dead_lines.map(|dead| dead.message)));
         report
     }
 
@@ -49,6 +54,10 @@ impl ClusterObservation<'_> {
         }
         let release = local.inputs.cluster.kafka_version;
         report.all.extend(properties::logins(pod, release, &local.inputs.server_properties));
+        if let Some(Err(warning)) = RetentionNote::of(local.inputs).map(|note| note.read()) {
+            let note = CheckedObject::of_pod(DoctorArea::Disk, pod, "note of the retention");
+            report.all.push(note.warning(warning.reason, warning.message));
+        }
         for stores in &local.stores {
             report.add_check(stores::evaluate(pod, stores, now));
         }

@@ -38,6 +38,7 @@ pub use checks::leftovers::{claim_not_grown, remaining_override};
 pub use checks::logged_errors::check_logged_errors;
 pub use checks::machines::check_machine;
 pub use checks::pods::{check_pods, different_reports};
+pub use checks::properties::dead_lines;
 pub(crate) use checks::restart_advice::has_failing_source;
 pub use checks::restart_advice::withdraw_harmful_restarts;
 pub use checks::settings::check_settings;

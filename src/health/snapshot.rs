@@ -151,6 +151,9 @@ pub struct PropertiesSnapshot {
     /// Names the first line of the settings that a variable, a file or another unit hides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hidden_line: Option<BoundedText>,
+    /// Names the first line for records that has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_line: Option<BoundedText>,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One

@@ -1,4 +1,4 @@
-//! The ConfigMaps and Services of all files, and the checks of a StatefulSet that need them.
+//! The ConfigMaps, Services and StatefulSets of all files, and the checks of a StatefulSet that need them.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::base::reporting::quoted;
 use crate::base::{HasReason, Reason};
-use crate::cluster::Cluster;
-use crate::inject::checks::{config_map, names, stateful_set};
+use crate::cluster::{Cluster, PodLines, PropertyOrigin};
+use crate::inject::checks::{config_map, names, properties, stateful_set};
 use crate::kubernetes::{CLUSTER_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
-use crate::manifest;
-use crate::manifest::{InjectionRefusal, ManifestDocument, SettingsResult};
+use crate::manifest::{InjectionRefusal, KafkaContainer, ManifestDocument, SettingsResult};
+use crate::{cluster, manifest};
 
 /// The keys of the maps begin with the namespace, which is empty if it is unknown.
 #[derive(Default)]
@@ -19,6 +19,7 @@ pub(crate) struct ManifestIndex<'a> {
     default_namespace: &'a str,
     config_maps: BTreeMap<(&'a str, &'a str), IndexedConfigMap<'a>>,
     services: BTreeMap<(&'a str, &'a str), &'a Value>,
+    stateful_sets: BTreeMap<(&'a str, &'a str), &'a Value>,
     /// The names of headless Services, by their selector as JSON.
     headless_services: BTreeMap<(&'a str, String), &'a str>,
     /// The place of the error in the first document that cannot be read, and seems to have settings.
@@ -97,6 +98,26 @@ impl<'a> ManifestIndex<'a> {
         Ok(warnings)
     }
 
+    /// The warnings about the dead lines of the settings and of a StatefulSet, beside the lines of the other pools.
+    pub(crate) fn dead_line_warnings(&self, set: &Value, cluster: &Cluster) -> Vec<String> {
+        let namespace = self.namespace(set);
+        let mut pod_lines = PodLines::new();
+        for pool in &cluster.pools {
+            let other = self.stateful_sets.get(&(namespace, pool.stateful_set.as_str()));
+            if let Some(Ok(kafka)) = other.and_then(|set| set.pointer("/spec/template")).map(KafkaContainer::find) {
+                let lines = properties::pod_lines(&kafka, cluster, &|name| self.config_map(namespace, name));
+                pod_lines.insert(pool.stateful_set.clone(), lines);
+            }
+        }
+
+        let own = pod_lines.get(object_name(set));
+        let mut dead = cluster::dead_lines(cluster, &pod_lines);
+        dead.retain(|dead| {
+            matches!(dead.line.origin, PropertyOrigin::Settings(_)) || own.is_some_and(|own| own.contains(&dead.line))
+        });
+        dead.iter().map(cluster::new_cluster_warning).collect()
+    }
+
     fn config_map(&self, namespace: &str, name: &str) -> Option<&'a Value> {
         self.config_maps.get(&(namespace, name)).map(|found| found.value)
     }
@@ -111,6 +132,9 @@ impl<'a> ManifestIndex<'a> {
             Some("ConfigMap") => {
                 let config_map = IndexedConfigMap { document, value: object, settings: OnceCell::new() };
                 self.config_maps.insert((namespace, name), config_map);
+            }
+            Some("StatefulSet") => {
+                self.stateful_sets.insert((namespace, name), object);
             }
             Some("Service") => {
                 self.services.insert((namespace, name), object);

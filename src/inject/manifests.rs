@@ -356,6 +356,9 @@ impl ManifestObject<'_> {
                 } else {
                     let mut plan = admission::plan_template(self.value, namespace, &cluster, config, mode)?;
                     plan.warnings.extend(context.index.stateful_set_warnings(self.value, &cluster)?);
+                    let mut of_dead_lines = context.index.dead_line_warnings(self.value, &cluster);
+                    of_dead_lines.retain(|warning| !plan.warnings.contains(warning));
+                    plan.warnings.extend(of_dead_lines);
                     Ok(Some(plan))
                 }
             }

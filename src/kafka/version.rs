@@ -131,6 +131,11 @@ impl MetadataVersion {
     pub const fn supports_scram(self) -> bool {
         self.0 >= 11
     }
+
+    /// Whether a new cluster has eligible leader replicas: from 4.1-IV0 on (`EligibleLeaderReplicasVersion`, KIP-966).
+    pub const fn has_eligible_leaders(self) -> bool {
+        self.0 >= 26
+    }
 }
 
 /// `X.Y` or `X.Y.Z`.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::{Finding, Reason};
 use crate::certificates;
 use crate::certificates::CertificateBundle;
-use crate::cluster::{Authorizer, QuorumVoters, misspelt_for_records, placeholders_of_other_roles};
+use crate::cluster::{Authorizer, QuorumVoters, placeholders_of_other_roles};
 use crate::node::certificates::CheckedCertificate;
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
@@ -44,12 +44,9 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
         // With the lines of other roles: once the controllers have formed the cluster, its brokers are no longer refused.
         let of_others = placeholders_of_other_roles(cluster, &inputs.server_properties.values());
         refusals.extend(of_others.iter().map(refusal_of_new_cluster));
-        let mut lines = cluster.properties.all_lines();
-        lines.retain(|line| !inputs.server_properties.lines.contains(line));
-        lines.extend_from_slice(&inputs.server_properties.lines);
-        for message in misspelt_for_records(&lines, cluster.kafka_version) {
+        for dead in inputs.dead_lines() {
             refusals
-                .push((format!("a new cluster needs a correct key in place of {message}"), Reason::PropertiesUnused));
+                .push((format!("{}; a new cluster does not start with it", dead.message), Reason::PropertiesUnused));
         }
     }
     CommandError::from_messages(Exit::Usage, refusals).map_or(Ok(()), Err)

@@ -13,8 +13,8 @@ use crate::base::yaml::YamlNode;
 use crate::base::{Finding, HasReason, Reason, Severity, decode_text};
 use crate::certificates::CaRevisions;
 use crate::cluster::{
-    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, ImageProfile, PropertyLine, RenderContext, SECRETS_FILE,
-    ServerProperties, StoreType, UnseenInputs,
+    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, DeadLine, ImageProfile, PropertyLine, PropertyOrigin,
+    RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,
 };
 use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
 use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, OWN_PROVIDERS_VARIABLE, PodMetadata};
@@ -218,7 +218,16 @@ impl NodeInputs {
             of_users.chain(self.cluster.agent.sasl.iter().map(|login| &login.password_file)).collect();
         let of_passwords = files.into_iter().filter_map(|file| password_warning(file.as_ref()));
         let findings = self.warnings.iter().cloned().chain(of_passwords).map(|finding| finding.with_reason());
-        self.ineffective_variables.iter().cloned().chain(findings).collect()
+
+        // The lines of the settings have warnings of their own.
+        let dead =
+            self.dead_lines().into_iter().filter(|dead| !matches!(dead.line.origin, PropertyOrigin::Settings(_)));
+        let dead = dead.map(|dead| Reason::PropertiesUnused.with_message(&dead.message));
+        self.ineffective_variables.iter().cloned().chain(findings).chain(dead).collect()
+    }
+
+    pub fn dead_lines(&self) -> Vec<DeadLine> {
+        cluster::dead_lines_of_node(&self.cluster, &self.node.pool, &self.server_properties)
     }
 
     /// The names and lines of the properties files, in the order in which they are written: `server.properties`
@@ -248,16 +257,19 @@ pub fn server_properties(
     let files = folder.map_or(Ok(Vec::new()), cluster::read_folder).map_err(CommandError::invalid_input)?;
     let files = Vec::from_iter(files.iter().map(|(path, bytes)| (path.as_path(), bytes.as_slice())));
 
-    let mut lines = user_lines(cluster, node, pod, &files)?;
+    let mut lines = user_lines(cluster, pod, &files)?;
+    let of_files = Vec::from_iter(lines.iter().filter(|line| matches!(line.origin, PropertyOrigin::File(_))).cloned());
+    let of_other_roles = lines.extract_if(.., |line| !line.is_for(node.pool.roles)).collect();
     let has_unseen_providers = pod.environment.contains_key(OWN_PROVIDERS_VARIABLE);
     let omissions = folder.map(|_| omit_users_without_password(cluster, &mut lines, has_unseen_providers));
 
     let mut checked = cluster::node_properties(cluster, &context, lines, unseen)?;
+    checked.properties = checked.properties.with_other_roles(of_other_roles);
     checked.findings.extend(omissions.into_iter().flatten());
     if folder.is_some() {
         checked.findings.extend(cluster::placeholder_findings(&checked.properties.values(), has_unseen_providers));
     }
-    checked.findings.extend(cluster::misplaced_properties(cluster, &files));
+    checked.findings.extend(cluster::misplaced_properties(cluster, &of_files));
     let refusals = checked.findings.extract_if(.., |finding| finding.is_refusal());
     let refusals = refusals.map(|finding| (finding.message, finding.reason)).collect();
     let Some(error) = CommandError::from_messages(Exit::Usage, refusals) else { return Ok(checked) };
@@ -396,15 +408,10 @@ fn written_store_password(
     StorePassword::new(Zeroizing::new(line.value.clone())).ok()
 }
 
-/// The lines that users have added, with increasing precedence: settings, files, environment.
-fn user_lines(
-    cluster: &Cluster,
-    node: &ClusterNode,
-    pod: &PodInputs,
-    files: &[(&Path, &[u8])],
-) -> Result<Vec<PropertyLine>, CommandError> {
-    let mut lines = cluster::properties_from_settings(&cluster.properties, node.pool.roles);
-    let of_files = cluster::properties_from_files(files.iter().copied(), node.pool.roles);
+/// The lines that users have added for all roles, with increasing precedence: settings, files, environment.
+fn user_lines(cluster: &Cluster, pod: &PodInputs, files: &[(&Path, &[u8])]) -> Result<Vec<PropertyLine>, CommandError> {
+    let mut lines = cluster.properties.all_lines();
+    let of_files = cluster::properties_from_files(files.iter().copied());
     let mut errors = Vec::new();
     for result in [of_files, cluster::properties_from_variables(&pod.environment, pod.image_profile, cluster)] {
         match result {

@@ -1,8 +1,8 @@
-//! A note on a broker's disk of the properties by which it keeps more than Kafka's defaults do.
+//! A note on a broker's disk of the lines for retention with which it has run.
 //!
 //! The webhook compares only two versions of the same object. It cannot see a new installation, nor a variable or a
-//! properties file that is gone. The note has no dynamic config, `--override` or reference, because `init` could not tell
-//! whether these still apply.
+//! properties file that is gone. The note has no dynamic config and no `--override`, because `init` could not tell whether
+//! these still apply.
 //!
 //! This file does I/O.
 
@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::DiskStep;
 use crate::base::{Finding, HasReason, Reason, disk, error_chain};
 use crate::cluster::{
-    LiveValue, PropertyLine, PropertyOrigin, RETENTION_DEFAULTS, ServerProperties, WantedProperties, in_smallest_unit,
-    keeps_less, read_no_follow,
+    FallOccasion, PropertyLine, PropertyOrigin, Retention, ServerProperties, WantedProperties, keeps_less,
+    read_no_follow, retention_falls, retentions,
 };
 use crate::kafka::ClusterId;
 use crate::node::inputs::NodeInputs;
@@ -27,19 +27,30 @@ pub struct RetentionNote {
     cluster_id: ClusterId,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredRetention {
     format_version: u32,
     cluster_id: ClusterId,
-    /// In the units that the user has chosen.
+    /// The lines in use that keep more than Kafka's default. Format 1 has only these.
     properties: BTreeMap<String, String>,
+    /// The lines in use and those that they hide.
+    lines: Option<Vec<StoredLine>>,
+    #[serde(default)]
+    other_roles: Vec<StoredLine>,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+struct StoredLine {
+    origin: String,
+    key: String,
+    value: String,
 }
 
 /// In the metadata log directory. Kafka ignores files there.
 const FILE: &str = "kraftlet-retention.json";
 
-const FORMAT_VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 2;
 
 impl RetentionNote {
     /// `None` for a node that is no broker.
@@ -50,77 +61,100 @@ impl RetentionNote {
         node.pool.roles.is_broker().then_some(note)
     }
 
-    /// Refuses a start at which a noted key would fall to Kafka's default.
+    /// Refuses a start at which the broker would keep less than before, unless a new or changed line says so.
     pub fn check(inputs: &NodeInputs) -> Result<(), CommandError> {
-        let noted = Self::of(inputs).map(|note| note.read()).unwrap_or_default();
-        let mut refusals = Vec::new();
-        for (key, default) in RETENTION_DEFAULTS {
-            if let Some(line) = noted.line_in_use(key)
-                && inputs.server_properties.line_in_use(key).is_none()
-            {
-                refusals.push((refusal(line, default), Reason::RetentionDropped));
-            }
-        }
+        let Some(Ok(noted)) = Self::of(inputs).map(|note| note.read()) else { return Ok(()) };
+        let falls = retention_falls(&noted, &inputs.server_properties).into_iter().filter(|fall| !fall.is_named);
+        let messages = falls.map(|fall| fall.refusal(&inputs.cluster, &inputs.node.pool, FallOccasion::Start));
+        let refusals = messages.map(|message| (message, Reason::RetentionDropped)).collect();
         CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)
     }
 
     /// Notes the lines with which Kafka starts. A failure is only a warning, so that a full disk still starts.
     pub fn update(&self, properties: &ServerProperties) -> Option<Finding> {
-        let mut longer = BTreeMap::new();
-        for (key, default) in RETENTION_DEFAULTS {
-            let line = properties.line_in_use(key);
-            if LiveValue::of(line).named().is_some_and(|value| keeps_less(key, default, value)) {
-                longer.extend(line.map(|line| (line.key.clone(), line.value.clone())));
-            }
-        }
-        if self.read().lines.iter().map(|line| (&line.key, &line.value)).eq(&longer) {
-            return None;
-        }
-
-        let cluster_id = self.cluster_id.clone();
-        let stored = StoredRetention { format_version: FORMAT_VERSION, cluster_id, properties: longer };
-        let text = format!("{:#}\n", serde_json::json!(stored));
-        let error = disk::apply([&DiskStep::replace(&self.file, text, NOTE_MODE)]).err()?;
-        Some(Finding::warning(error.reason(), format!("the retention is not noted: {}", error_chain(&error))))
+        self.read().and_then(|noted| self.write(&noted, &retentions(properties))).err()
     }
 
     /// Notes the lines that the agent applies while Kafka runs. A removed line stays, and so does one that waits for a restart.
     pub fn update_live(&self, wanted: &WantedProperties) -> Option<Finding> {
-        let noted = self.read();
-        let mut lines = Vec::new();
-        for (key, default) in RETENTION_DEFAULTS {
-            let former = LiveValue::of(noted.line_in_use(key));
-            let is_applied = wanted.values.get(key).is_some_and(|value| {
-                let is_permitted = |line| value.is_ordered || !keeps_less(key, line, former.text().unwrap_or(default));
-                value.is_live && value.line.named().is_some_and(is_permitted)
+        let noted = match self.read() {
+            Ok(noted) => noted,
+            Err(warning) => return Some(warning),
+        };
+
+        let mut running = retentions(&noted);
+        for (former, next) in running.iter_mut().zip(retentions(&wanted.properties)) {
+            let is_applied = wanted.values.get(next.key).is_some_and(|value| {
+                let is_permitted = value.is_ordered || next.fall_from(*former).is_none();
+                value.is_live && value.line.named().is_some() && is_permitted
             });
-            let source = if is_applied { &wanted.properties } else { &noted };
-            lines.extend(source.line_in_use(key).cloned());
+            if is_applied {
+                *former = next;
+            }
         }
-        self.update(&ServerProperties::of_user(lines))
+        self.write(&noted, &running).err()
     }
 
-    /// Empty if the disk has no readable note of this cluster, as that of an earlier release.
-    fn read(&self) -> ServerProperties {
-        let bytes = read_no_follow(&self.file).unwrap_or_default();
-        let stored = serde_json::from_slice::<StoredRetention>(&bytes).ok();
-        let pairs = stored.filter(|one| one.cluster_id == self.cluster_id).into_iter().flat_map(|one| one.properties);
-        let line = |(key, value): (String, String)| PropertyLine::new(key, value, PropertyOrigin::File(FILE.into()));
-        ServerProperties::of_user(pairs.map(line).collect())
+    /// Empty if the disk has no note of this cluster. A damaged note stays, because a person may still read the values in it.
+    pub fn read(&self) -> Result<ServerProperties, Finding> {
+        if !self.file.exists() {
+            return Ok(ServerProperties::default());
+        }
+
+        let unreadable = |cause: String| {
+            let message = format!(
+                "{} cannot be read, so a lost retention goes unnoticed: {cause}; check the retention, and delete the file",
+                self.file.display()
+            );
+            Finding::warning(Reason::FileUnreadable, message)
+        };
+        let bytes = read_no_follow(&self.file).map_err(|error| unreadable(error_chain(&error)))?;
+        let stored: StoredRetention = serde_json::from_slice(&bytes).map_err(|error| unreadable(error.to_string()))?;
+        Ok(if stored.cluster_id == self.cluster_id { stored.into_properties() } else { ServerProperties::default() })
+    }
+
+    fn write(&self, noted: &ServerProperties, running: &[Retention<'_>]) -> Result<(), Finding> {
+        let stored = self.stored(running);
+        if stored == self.stored(&retentions(noted)) {
+            return Ok(());
+        }
+
+        let text = format!("{:#}\n", serde_json::json!(stored));
+        disk::apply([&DiskStep::replace(&self.file, text, NOTE_MODE)]).map_err(|error| {
+            Finding::warning(error.reason(), format!("the retention is not noted: {}", error_chain(&error)))
+        })
+    }
+
+    fn stored(&self, retentions: &[Retention<'_>]) -> StoredRetention {
+        let longer = retentions.iter().filter(|one| keeps_less(one.key, one.default, &one.value()));
+        StoredRetention {
+            format_version: FORMAT_VERSION,
+            cluster_id: self.cluster_id.clone(),
+            properties: longer.filter_map(|one| one.line).map(|line| (line.key.clone(), line.value.clone())).collect(),
+            lines: Some(retentions.iter().flat_map(|one| one.lines()).map(StoredLine::of).collect()),
+            other_roles: retentions.iter().flat_map(|one| one.lines_of_other_roles()).map(StoredLine::of).collect(),
+        }
     }
 }
 
-/// Both lines have the unit of the `noted` one. A smaller unit would also hide the lines and variables of other pools.
-fn refusal(noted: &PropertyLine, default: &str) -> String {
-    let key = &noted.key;
-    let value = if noted.value.is_empty() { "\"\"" } else { &noted.value };
-    let default = match (default.parse::<i64>(), in_smallest_unit(key, "1").parse::<i64>()) {
-        (Ok(default), Ok(unit)) => (default / unit).to_string(),
-        _ => default.to_owned(),
-    };
-    format!(
-        "this broker has run with {key}={value:.40}, which no setting, variable or properties file has now, and Kafka's \
-         default would delete records. Write one of these lines in properties.all of the settings: `{key}: {value:.40}` \
-         to keep the records, or `{key}: {default}` to delete them"
-    )
+impl StoredRetention {
+    fn into_properties(self) -> ServerProperties {
+        let without_origin = |(key, value)| StoredLine { origin: String::new(), key, value };
+        let lines = self.lines.unwrap_or_else(|| self.properties.into_iter().map(without_origin).collect());
+        ServerProperties {
+            of_other_roles: self.other_roles.into_iter().map(StoredLine::into_line).collect(),
+            ..ServerProperties::of_user(lines.into_iter().map(StoredLine::into_line).collect())
+        }
+    }
+}
+
+impl StoredLine {
+    fn of(line: &PropertyLine) -> Self {
+        Self { origin: line.origin.to_string(), key: line.key.clone(), value: line.value.clone() }
+    }
+
+    fn into_line(self) -> PropertyLine {
+        let origin = PropertyOrigin::of_user(&self.origin).unwrap_or(PropertyOrigin::Settings("all"));
+        PropertyLine::new(self.key, self.value, origin)
+    }
 }

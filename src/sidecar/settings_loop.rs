@@ -150,6 +150,9 @@ impl PublishedSettings {
         let accepted = if comparison.is_ok() { present.ok() } else { None };
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
         if let Some(present) = &accepted {
+            let pool = present.pool(&started_with.node.pool.stateful_set).unwrap_or(&started_with.node.pool);
+            wanted.dead_line =
+                cluster::dead_lines_of_node(present, pool, &properties).into_iter().next().map(|dead| dead.message);
             wanted.update(present, properties);
             if context.state.properties.borrow().as_deref() != Some(&*wanted) {
                 note_retention(started_with, wanted.clone());

@@ -227,7 +227,7 @@ impl ProposedChange<'_> {
         } else if first.reason == Reason::RetentionDropped {
             "If a properties file or an environment variable of the pods has the value that you want,"
         } else if first.reason == Reason::PropertiesUnused {
-            "If a plug-in reads this key,"
+            "If a plug-in reads this key, or a properties file or envFrom of the pods has the same value,"
         } else {
             "To do it anyway, or if the cluster has never run,"
         };

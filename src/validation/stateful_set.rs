@@ -44,15 +44,11 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     }
     let pool = cluster.pool(object_name(object));
     pool.map_or(Ok(()), |pool| check_ordinals(request, pool))?;
-    match old_template {
-        Some(old) => variables::check_update(old, template, &cluster)?,
-        None => variables::check_new(template, &cluster)?,
-    }
+    old_template.map_or(Ok(()), |old| variables::check_update(old, template, &cluster))?;
 
     warnings.extend(inject::stateful_set_warnings(object, namespace, &cluster, config)?);
     if let Some((old, pool)) = old_template.zip(pool) {
         variables::check_tokens([old, template], &cluster, pool, namespace)?;
-        warnings.extend(variables::check_retention(old, template, &cluster, pool)?);
     }
     Ok(InjectionPlan { operations, warnings })
 }

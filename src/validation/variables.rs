@@ -1,4 +1,4 @@
-//! Variables of Kafka's container that `init` certainly refuses, that are misspelt, or whose removal deletes records.
+//! The variables of Kafka's container before and after a commit, and those that `init` certainly refuses.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{AUTHORIZER_KEY, Cluster, Pool, VariableLines};
+use crate::cluster::{AUTHORIZER_KEY, Cluster, ImageProfile, Pool, PropertyLine, VariableLines};
 use crate::inject::{lines_of_env, variable_lines};
 use crate::kafka::config_key;
 use crate::kubernetes::{
@@ -15,7 +15,7 @@ use crate::kubernetes::{
 };
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 
-/// More than Kafka has keys for retention and compaction.
+/// More than Kafka has keys for records.
 const MAX_ANNOUNCED_VARIABLES: usize = 32;
 
 /// Refuses a pod template that gains an invalid variable. Nothing overrides a variable, and the running agents do not see
@@ -46,31 +46,6 @@ pub(crate) fn check_update(old: &Value, new: &Value, cluster: &Cluster) -> Resul
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }
 
-/// Refuses a pod template that gains a misspelt variable for records, or whose brokers keep less because they lose a
-/// variable. Returns the warnings.
-pub(crate) fn check_retention(
-    old: &Value,
-    new: &Value,
-    cluster: &Cluster,
-    pool: &Pool,
-) -> Result<Vec<String>, InjectionRefusal> {
-    let [before, now] =
-        [old, new].map(|template| cluster::pool_properties(cluster, pool, &variable_lines(template, cluster)));
-    let mut findings = cluster::added_misspellings(&before.lines, &now.lines, cluster.kafka_version);
-    if pool.roles.is_broker() {
-        findings.extend(cluster::shorter_retentions(&before, &now));
-    }
-
-    let mut warnings = Vec::new();
-    for finding in findings {
-        if finding.is_refusal() && !is_newly_accepted(finding.reason, [old, new]) {
-            return Err(finding.into());
-        }
-        warnings.push(finding.with_reason());
-    }
-    Ok(warnings)
-}
-
 /// Refuses a change of the variables with which a listener for OAuth would reject all tokens, or keep the pod from starting.
 pub(crate) fn check_tokens(
     templates: [&Value; 2],
@@ -91,17 +66,6 @@ pub(crate) fn check_tokens(
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }
 
-/// Refuses a misspelt variable for records in a new pool of a new cluster. Dedicated controllers do not see it, and `init` no longer refuses
-/// it once they have formed the cluster.
-pub(crate) fn check_new(template: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
-    if cluster.is_formed() {
-        return Ok(());
-    }
-
-    let findings = cluster::added_misspellings(&[], &variable_lines(template, cluster), cluster.kafka_version);
-    findings.into_iter().next().map_or(Ok(()), |finding| Err(finding.into()))
-}
-
 /// An annotation that was left behind must not admit the next loss of records.
 pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> bool {
     old_and_new.map(|object| annotation_lists(object, ACCEPT_ANNOTATION, reason.name())) == [false, true]
@@ -117,10 +81,18 @@ pub(crate) fn pool_variables(set: &Value, config_map: &Value, cluster: &Cluster)
 
     // An outdated pod may have no variable at all. The caller adds those of the pods that it finds.
     let outdated = if is_rolling_out(set) { vec![Vec::new()] } else { Vec::new() };
-    VariableLines { stored: variable_lines(template, cluster), next: next.unwrap_or_default(), outdated }
+    let has_pods = set.pointer("/status/replicas").and_then(Value::as_u64).is_some_and(|replicas| replicas > 0);
+    VariableLines { stored: variable_lines(template, cluster), next: next.unwrap_or_default(), outdated, has_pods }
 }
 
-/// The entries of `env` after the commit. The chart announces all that concern a retention, so it removes the others.
+/// The variables for records of a StatefulSet that does not exist yet. Only the chart announces them.
+pub(crate) fn announced_lines(stateful_set: &str, config_map: &Value, cluster: &Cluster) -> Option<Vec<PropertyLine>> {
+    annotation(config_map, REVISION_ANNOTATION)?;
+    // The image is unknown, and this profile reads both prefixes.
+    Some(lines_of_env(&next_env(&[], config_map, stateful_set), ImageProfile::Bitnami, cluster))
+}
+
+/// The entries of `env` after the commit. The chart announces all that concern records, so it removes the others.
 fn next_env(stored: &[Value], config_map: &Value, stateful_set: &str) -> Vec<Value> {
     let values = annotation(config_map, RETENTION_VALUES_ANNOTATION).and_then(|json| serde_json::from_str(json).ok());
     let values: BTreeMap<String, Option<String>> = values.unwrap_or_default();
@@ -139,7 +111,7 @@ fn next_env(stored: &[Value], config_map: &Value, stateful_set: &str) -> Vec<Val
     env
 }
 
-/// The names of the variables for retention that the chart gives a StatefulSet together with these settings.
+/// The names of the variables for records that the chart gives a StatefulSet together with these settings.
 pub(crate) fn announced_variables<'a>(config_map: &'a Value, stateful_set: &str) -> Vec<&'a str> {
     let entries = annotation(config_map, RETENTION_VARIABLES_ANNOTATION).unwrap_or_default().split(',');
     let names = entries.filter_map(|entry| entry.strip_prefix(stateful_set)?.strip_prefix('/'));

@@ -334,6 +334,12 @@ impl Webhook {
         let mut plan = validation::plan_managed(request, settings.clone(), &config)?;
         plan.warnings.splice(..0, warnings);
         if let Ok(cluster) = &settings
+            && !is_pod
+        {
+            let change = SettingsChange { api: &self.api, request, count_read };
+            plan.warnings.extend(change.check_variables(cluster, config_map).await?);
+        }
+        if let Ok(cluster) = &settings
             && is_pod
         {
             self.log_ends.add(namespace, &cluster.name);

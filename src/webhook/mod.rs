@@ -6,6 +6,7 @@ mod review_paths;
 mod serving_certificate;
 mod memory_estimate;
 mod whole_stateful_set;
+mod pool_reader;
 mod zones;
 mod metrics;
 mod check_slots;

@@ -2,19 +2,11 @@
 //!
 //! This file does I/O.
 
-use kube::core::params::ListParams;
-use serde::Deserialize;
-
-use crate::cluster::{Cluster, Pool};
+use crate::cluster::Cluster;
 use crate::inject::AdmissionRequest;
-use crate::kubernetes::{ApiClient, ApiResource, TENANT_PAGE_SIZE, object_name};
+use crate::kubernetes::{ApiClient, object_name};
 use crate::state;
-use crate::workloads::KnownMetadata;
-
-#[derive(Deserialize)]
-struct ListedClaim {
-    metadata: KnownMetadata,
-}
+use crate::webhook::pool_reader::has_claims;
 
 /// For a cluster that its record marks as formed. No warning if the PVCs cannot be listed, because `doctor` follows.
 pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluster: &Cluster) -> Vec<String> {
@@ -24,13 +16,7 @@ pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluste
         return Vec::new();
     }
 
-    // A PVC has the name of its template, and then that of its pod.
-    let suffixes = Vec::from_iter(cluster.pools.iter().flat_map(Pool::pods).map(|pod| format!("-{pod}")));
-    let mut has_claim = false;
-    let mut add = |claim: ListedClaim| has_claim |= suffixes.iter().any(|suffix| claim.metadata.name.ends_with(suffix));
-    let selection = ListParams::default().limit(TENANT_PAGE_SIZE);
-    let listed = async { api.for_each(&ApiResource::CLAIMS.in_namespace(namespace)?, selection, &mut add).await };
-    if listed.await.is_err() || has_claim {
+    if has_claims(api, namespace, &cluster.pools).await.unwrap_or(true) {
         return Vec::new();
     }
     let name = &cluster.name;

@@ -2,25 +2,24 @@
 //!
 //! This file does I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::collections::BTreeSet;
+use std::slice;
 use std::time::SystemTime;
 
-use kube::core::params::ListParams;
 use serde_json::Value;
 
-use crate::base::{Reason, error_chain};
-use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PoolVariables, PropertyLine};
-use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult, variable_lines};
+use crate::base::Reason;
+use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
+use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult};
 use crate::kubernetes::{
-    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, TENANT_PAGE_SIZE,
-    annotation, annotation_lists,
+    ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, annotation,
+    annotation_lists,
 };
 use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
-use crate::validation::{ProposedChange, RunningRevisions, StoredObjects};
+use crate::validation::{ProposedChange, RunningRevisions, StoredObjects, VariableChange};
+use crate::webhook::pool_reader::{PoolReader, has_claims, unreadable};
 use crate::webhook::state_keeper::COPY_INTERVAL;
-use crate::webhook::whole_stateful_set;
 use crate::workloads::{Pod, StatefulSet};
 use crate::{cluster, manifest, state, validation};
 
@@ -30,13 +29,6 @@ pub(crate) struct SettingsChange<'a, F> {
     /// Is called before each request to the API server.
     pub count_read: F,
 }
-
-/// These limit the reads and the memory of a review. They suffice for two pools in each zone, with a hundred variables.
-const MAX_POOLS_WITH_VARIABLES: usize = 8;
-const MAX_VARIABLE_BYTES: usize = 8 * 1024;
-
-/// A rollout has two, and one more for each change that interrupts it.
-const MAX_TEMPLATES: usize = 4;
 
 impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     /// Puts the warnings about the change before those of `plan`, because the API server drops the last of many.
@@ -48,6 +40,24 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         };
         warnings.extend(plan.warnings);
         Ok(InjectionPlan { warnings, ..plan })
+    }
+
+    /// Checks the variables of a StatefulSet beside those of the other pools, and returns the warnings.
+    pub(crate) async fn check_variables(
+        &self,
+        cluster: &Cluster,
+        config_map: &str,
+    ) -> Result<Vec<String>, InjectionRefusal> {
+        let Some(change) = VariableChange::of(self.request, cluster) else { return Ok(Vec::new()) };
+        let other_pools = cluster.pools.iter().filter(|pool| pool.stateful_set != change.pool.stateful_set);
+        let names = Vec::from_iter(other_pools.map(|pool| pool.stateful_set.as_str()));
+        let config_map = if names.is_empty() { Value::Null } else { self.read(config_map).await? };
+        let others = self.pools().variables(names, cluster, [&config_map; 2]).await?;
+
+        let is_added = self.request.old_object.is_null() && others.values().any(|lines| lines.has_pods);
+        let claims = has_claims(self.api, &self.request.namespace, slice::from_ref(change.pool));
+        let is_new_pool = is_added && !claims.await.unwrap_or(false);
+        change.check(&others, &config_map, is_new_pool)
     }
 
     /// A StatefulSet that names another ConfigMap changes its settings, so these get the checks of such a change.
@@ -83,7 +93,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         };
         if !after.is_null() {
             let now = manifest::parse_settings(after)?;
-            let variables = self.read_variables(&cluster, &now, [before, after]).await?;
+            let variables = self.pools().variables_for_change(&cluster, &now, [before, after]).await?;
             let change = ProposedChange {
                 before: &cluster,
                 now: &now,
@@ -115,81 +125,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         first_lost(&records_of(&self.read(STATE_CONFIG_MAP).await?)).map_or(Ok(()), |record| Err(loss_refusal(record)))
     }
 
-    async fn list_pods(&self, cluster: &Cluster, add: &mut (dyn FnMut(Pod) + Send)) -> Result<(), InjectionRefusal> {
-        (self.count_read)()?;
-        let selection =
-            ListParams::default().labels(&format!("{CLUSTER_ANNOTATION}={}", cluster.name)).limit(TENANT_PAGE_SIZE);
-        let listed = async {
-            self.api.for_each(&ApiResource::PODS.in_namespace(&self.request.namespace)?, selection, add).await
-        };
-        listed.await.map(drop).map_err(|error| unreadable("the pods", &error))
-    }
-
-    /// The variables that may hide a changed property. A StatefulSet that cannot be read counts as one without any,
-    /// unless one of the `config_maps` announces some.
-    async fn read_variables(
-        &self,
-        before: &Cluster,
-        now: &Cluster,
-        config_maps: [&Value; 2],
-    ) -> Result<PoolVariables, InjectionRefusal> {
-        let mut variables = PoolVariables::new();
-        if before.properties.by_name() == now.properties.by_name() {
-            return Ok(variables);
-        }
-
-        let [_, new_map] = config_maps;
-        let is_announced =
-            |name: &str| config_maps.iter().any(|map| !validation::announced_variables(map, name).is_empty());
-        let mut names = Vec::from_iter(before.pools.iter().map(|pool| &pool.stateful_set));
-        names.sort_by_cached_key(|name| !is_announced(name));
-
-        for name in names.into_iter().take(MAX_POOLS_WITH_VARIABLES) {
-            (self.count_read)()?;
-            let set = match whole_stateful_set::read(self.api, &self.request.namespace, name).await {
-                Ok(Some(set)) => set,
-                Err(error) if is_announced(name) && !error.is_not_found() => {
-                    return Err(unreadable(format!("StatefulSet {name}"), &error));
-                }
-                _ => continue,
-            };
-            let lines = validation::pool_variables(&set, new_map, now);
-            if is_small(&lines.stored) && is_small(&lines.next) {
-                variables.insert(name.clone(), lines);
-            }
-        }
-
-        for (name, lines) in variables.iter_mut().filter(|(_, lines)| !lines.outdated.is_empty()) {
-            lines.outdated.extend(self.variables_of_pods(before, name).await?);
-        }
-        Ok(variables)
-    }
-
-    /// Reads one pod of each template. Only these still show a variable that the StatefulSet has lost.
-    async fn variables_of_pods(
-        &self,
-        cluster: &Cluster,
-        set: &str,
-    ) -> Result<Vec<Vec<PropertyLine>>, InjectionRefusal> {
-        let mut by_template = BTreeMap::new();
-        let mut add = |pod: Pod| {
-            let is_of_set = pod.metadata.controlling_owner().is_some_and(|owner| owner.name == set);
-            if is_of_set && by_template.len() < MAX_TEMPLATES {
-                by_template.entry(pod.metadata.labels.revision).or_insert(pod.metadata.name);
-            }
-        };
-        self.list_pods(cluster, &mut add).await?;
-
-        let mut variables = Vec::new();
-        for name in by_template.values() {
-            (self.count_read)()?;
-            let pod = match whole_stateful_set::read_pod(self.api, &self.request.namespace, name).await {
-                Err(error) if error.is_not_found() => None,
-                result => result.map_err(|error| unreadable(format!("pod {name}"), &error))?,
-            };
-            variables.extend(pod.map(|pod| variable_lines(&pod, cluster)).filter(|lines| is_small(lines)));
-        }
-        Ok(variables)
+    fn pools(&self) -> PoolReader<'_, F> {
+        PoolReader { api: self.api, namespace: &self.request.namespace, count_read: &self.count_read }
     }
 
     /// Null if the ConfigMap does not exist.
@@ -221,7 +158,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> StoredObjects for SettingsChange<'
                 running.add(&pod);
             }
         };
-        self.list_pods(cluster, &mut add).await?;
+        self.pools().list_pods(cluster, &mut add).await?;
         Ok(running)
     }
 
@@ -230,10 +167,6 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> StoredObjects for SettingsChange<'
         let identity = state::read_identity(&self.api.with_namespace(&self.request.namespace), name).await;
         identity.map_err(|error| unreadable(format!("ConfigMap {STATE_CONFIG_MAP}"), &error))
     }
-}
-
-fn is_small(lines: &[PropertyLine]) -> bool {
-    lines.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES
 }
 
 fn template_annotation<'a>(stateful_set: &'a Value, name: &str) -> Option<&'a str> {
@@ -261,8 +194,4 @@ fn loss_refusal(record: StateRecord) -> InjectionRefusal {
         COPY_INTERVAL.as_secs() / 60
     );
     InjectionRefusal::new(reason, message)
-}
-
-fn unreadable(object: impl Display, error: &dyn std::error::Error) -> InjectionRefusal {
-    InjectionRefusal::new(Reason::SettingsUnreadable, format!("{object} cannot be read: {}", error_chain(error)))
 }

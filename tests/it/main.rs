@@ -133,6 +133,7 @@ mod kubectl;
 mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
+mod dead_lines;
 mod pool_retention;
 #[cfg(test)]
 mod retention_at_start;

@@ -60,7 +60,7 @@ async fn cut_is_refused_in_the_commit_that_adds_the_variable() {
 #[tokio::test]
 async fn cut_waits_for_the_rollout_of_a_variable_that_keeps_more() {
     for (hours, updated, is_admitted) in
-        [("720", 2, false), ("720", 3, true), ("6", 2, true), ("$(OTHER)", 2, false), ("$(OTHER)", 3, true)]
+        [("720", 2, false), ("720", 3, true), ("24", 2, true), ("$(OTHER)", 2, false), ("$(OTHER)", 3, true)]
     {
         for (lines, announced) in [(CUT, HOURS), (CUT, ""), (NEW_POLICY, HOURS)] {
             let result = commit(&pool(&[("HOURS", hours)], updated), lines, announced).await;

@@ -112,7 +112,8 @@ fn controllers_get_the_min_isr_of_the_brokers() {
         ("all: {min.insync.replicas: '1'}, broker: {min.insync.replicas: '3'}", "min.insync.replicas=3"),
         ("broker: {min.insync.replicas: '3'}, controller: {min.insync.replicas: '1'}", "min.insync.replicas=1"),
     ] {
-        let cluster = with_settings(&format!("properties: {{{properties}}}"));
+        // A later one refuses a new cluster in which the two differ.
+        let cluster = with_settings(&format!("metadataVersion: '4.0'\nproperties: {{{properties}}}"));
         assert_eq!(lines_with(&cluster, "demo-controller-0", "min.insync"), [want]);
     }
 }

@@ -79,7 +79,7 @@ async fn retention_is_not_dropped_without_a_new_one() {
         (all("log.retention.huors: 720"), both),
         (all("log.retention.days: 60"), both),
         (all("retention.ms: -1"), both),
-        (format!("properties: {{broker: {{{MONTH}}}}}"), "RetentionDropped"),
+        (format!("properties: {{broker: {{{MONTH}}}}}"), both),
     ] {
         assert_refused(&all(MONTH), &new, &format!("write `{MONTH}`")).await;
         assert_acceptable(&all(MONTH), &new, reasons).await;
@@ -89,7 +89,7 @@ async fn retention_is_not_dropped_without_a_new_one() {
     assert_refused(
         &all(offsets),
         "",
-        &format!("`offsets.retention.minutes: 10080` deletes records. To keep the records, write `{offsets}`"),
+        &format!("default `offsets.retention.minutes: 10080`. To keep the records, write `{offsets}`"),
     )
     .await;
     assert_acceptable(&all(offsets), "", "RetentionDropped").await;
@@ -125,9 +125,9 @@ async fn named_retention_gets_a_warning_if_it_keeps_less() {
 
 #[tokio::test]
 async fn line_without_effect_is_named() {
-    let day = "log.retention.ms: 86400000";
+    let longer = "log.retention.ms: -1";
     for (old, new, want) in [
-        (day, format!("{day}, {MONTH}").as_str(), "log.retention.hours is hidden by log.retention.ms"),
+        (longer, format!("{longer}, {MONTH}").as_str(), "log.retention.hours is hidden by log.retention.ms"),
         ("", "log.roll.days: 60", "log.roll.days (settings properties.all): Kafka 4.4"),
         ("message.max.bytes: 5000000", "", "keep their value until they restart"),
     ] {
@@ -165,9 +165,12 @@ async fn only_an_added_misspelt_key_for_records_is_refused() {
 async fn line_behind_a_variable_is_named_and_may_go() {
     let objects = FakeApiObjects::default();
     objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", set_with_variable());
-    let [month, longer, none] = [MONTH, "log.retention.hours: 2000", ""].map(|line| config_map(&all(line)));
+    let lines = [MONTH, "log.retention.hours: 2000", "log.retention.hours: 200", ""];
+    let [month, longer, shorter, none] = lines.map(|line| config_map(&all(line)));
 
-    let found = update_beside(&objects, "configmaps", &month, &longer).await.unwrap().concat();
+    let refusal = update_beside(&objects, "configmaps", &month, &longer).await.unwrap_err();
+    assert!(refusal.contains("is hidden by `log.retention.hours: 720` (env KAFKA_LOG_RETENTION_HOURS)"), "{refusal}");
+    let found = update_beside(&objects, "configmaps", &month, &shorter).await.unwrap().concat();
     assert!(
         found.contains("is hidden by log.retention.hours (env KAFKA_LOG_RETENTION_HOURS) in pool events"),
         "{found}"

@@ -75,7 +75,9 @@ fn jaas_lines_are_checked_without_printing_them() {
 
 #[test]
 fn properties_for_a_role_without_a_pool_are_a_warning() {
-    check("properties: {broker: {log.retention.hours: 720}}\n", "", &[("warning", "properties.broker has no effect")]);
+    let warning = ("warning", "properties.broker has no effect");
+    check("properties: {broker: {log.roll.hours: 720}}\n", "", &[warning]);
+    check("properties: {broker: {log.retention.hours: 720}}\n", "", &[warning, ("error", "reaches no node")]);
     check("properties: {combined: {log.retention.hours: 720}}\n", "", &[]);
 }
 
@@ -95,10 +97,10 @@ fn key_that_misses_its_readers_is_named() {
     let mixed = ["broker, controller", "broker"];
     for (roles, properties, want) in [
         (dedicated, "broker: {delete.topic.enable: false}", Some("controller")),
-        (dedicated, "broker: {unclean.leader.election.enable: true}", Some("controller")),
+        (dedicated, "broker: {auto.leader.rebalance.enable: false}", Some("controller")),
         (dedicated, "broker: {group.consumer.max.session.timeout.ms: 90000}", Some("controller")),
         (dedicated, "broker: {num.partitions: 12}, all: {num.partitions: 3}", Some("controller")),
-        (dedicated, "controller: {log.retention.hours: 1}", Some("broker")),
+        (dedicated, "controller: {log.roll.hours: 1}", Some("broker")),
         (dedicated, "controller: {listener.name.client.max.connections: 9}", Some("broker")),
         (mixed, "broker: {log.retention.hours: 1}", Some("combined")),
         (mixed, "broker: {min.insync.replicas: 1}", Some("combined")),

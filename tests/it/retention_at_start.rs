@@ -1,4 +1,4 @@
-//! No start lets a retention fall to Kafka's default, and no new cluster ignores a key for its records.
+//! No start lets a retention fall without a new line, and no new cluster ignores a key for its records.
 
 use std::fs;
 use std::process::Output;
@@ -57,7 +57,8 @@ fn fall_to_a_default_needs_one_of_two_lines() {
         assert_exit(&init_with(&cluster, former), 0, &[]);
 
         let before = cluster.files("pods");
-        let want = [&format!("`{former}` to keep"), &format!("`{default}` to delete"), "[RetentionDropped]"];
+        let want =
+            [&format!("records, write `{former}` in"), &format!("them, write `{default}` in"), "[RetentionDropped]"];
         assert_exit(&init_with(&cluster, ""), 2, &want);
         assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 2, &want);
         assert!(cluster.files("pods") == before);
@@ -84,18 +85,48 @@ fn lost_variable_or_file_is_refused() {
 #[test]
 fn start_that_loses_no_record_is_not_refused() {
     let cluster = used_node();
-    let reference = "log.retention.hours: '${env:HOURS}', config.providers: env, \
-                     config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider";
-    for lines in ["log.retention.hours: 24, log.retention.bytes: 5000000", "log.retention.hours: 168", reference, ""] {
+    assert!(!cluster.path(NOTE).exists());
+    for lines in ["log.retention.hours: 24, log.retention.bytes: 5000000", "log.retention.hours: 168", ""] {
         assert_exit(&init_with(&cluster, lines), 0, &[]);
     }
-    assert!(!cluster.path(NOTE).exists());
 
-    for (cluster, steps) in [(cluster, [FOR_EVER, reference, ""]), (single_node(), [FOR_EVER, FOR_EVER, ""])] {
-        for lines in steps {
-            assert_exit(&init_with(&cluster, lines), 0, &[]);
-        }
+    let never_used = single_node();
+    for lines in [FOR_EVER, ""] {
+        assert_exit(&init_with(&never_used, lines), 0, &[]);
     }
+}
+
+#[test]
+fn reference_may_keep_any_time() {
+    let cluster = used_node();
+    let provider = "config.providers: env, config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+    for (line, exit) in [
+        (FOR_EVER, 0),
+        ("log.retention.hours: '${env:HOURS}', log.retention.bytes: '${env:BYTES}'", 0),
+        ("log.retention.hours: '${env:HOURS}'", 0),
+        ("", 2),
+        ("log.retention.hours: 168", 0),
+    ] {
+        assert_exit(&init_with(&cluster, &format!("{provider}, {line}")), exit, &[]);
+    }
+}
+
+#[test]
+fn damaged_note_is_reported_and_kept() {
+    let cluster = used_node();
+    let damaged = r#"{"formatVersion": 1, "properties": {"log.retention.hours": "7"#;
+    fs::write(cluster.path(NOTE), damaged).unwrap();
+
+    let output = init_with(&cluster, FOR_EVER);
+    assert_exit(&output, 0, &[]);
+    for printed in [output.stdout, cluster.run(&["doctor"], &[POD_VARIABLE]).stdout] {
+        assert!(text(&printed).contains("kraftlet-retention.json cannot be read"), "{}", text(&printed));
+    }
+    assert_eq!(fs::read_to_string(cluster.path(NOTE)).unwrap(), damaged);
+
+    fs::remove_file(cluster.path(NOTE)).unwrap();
+    assert_exit(&init_with(&cluster, FOR_EVER), 0, &[]);
+    assert_exit(&init_with(&cluster, ""), 2, &["[RetentionDropped]"]);
 }
 
 #[test]
@@ -150,8 +181,13 @@ fn live_change_is_noted_and_its_removal_is_not() {
     );
     commit("log.retention.hours: 24, log.cleanup.policy: delete", json!({"log.retention.ms": "-1"}));
 
+    assert_exit(
+        &cluster.run(&["explain"], &[POD_VARIABLE]),
+        2,
+        &["`log.retention.hours: 24` (settings properties.all), which was hidden"],
+    );
     set_lines(&cluster, "");
-    assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 2, &["`log.retention.ms: -1` to keep"]);
+    assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 2, &["To keep the records, write `log.retention.ms: -1`"]);
     let findings = text(&cluster.run(&["doctor"], &[POD_VARIABLE]).stdout);
     assert!(findings.contains("RetentionDropped"), "{findings}");
 }

@@ -32,6 +32,7 @@ const GATE: &[&str] = &[
     "java/engine-tests/",
     "java/preflight-oracle/",
     "java/crl-oracle",
+    "java/retention-oracle",
     "java/golden-files/4.4.0",
     "java/config-names/4.4.0",
     "kafka/formation/3.9.2-dedicated-static-admin-api",

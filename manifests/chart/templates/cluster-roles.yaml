@@ -23,7 +23,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list]
-# For the warning that a cluster is installed again without its disks.
+# Whether a pool is new, and whether a cluster is installed again without its disks.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list]

@@ -17,13 +17,13 @@
   {{- toJson $pools }}
 {{- end }}
 
-{{- /* The webhook judges new settings before it sees the new StatefulSets. These annotations tell it which retention the pools will have of their own. */ -}}
+{{- /* The webhook judges new settings before it sees the new StatefulSets. These annotations tell it which variables for records the pools will have. */ -}}
 {{- define "kraftlet.kafka.retentionVariables" }}
   {{- $entries := list }}
   {{- $values := dict }}
   {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
     {{- range .env }}
-      {{- if regexMatch "^KAFKA_(CFG_)?LOG_(RETENTION|LOCAL_RETENTION|CLEAN)" .name }}
+      {{- if regexMatch "^KAFKA_(CFG_)?(LOG_(RETENTION|LOCAL_RETENTION|CLEAN|FLUSH)|OFFSETS_RETENTION|MIN_INSYNC|UNCLEAN_LEADER|[A-Z_]*(REPLICATION_FACTOR|MIN_ISR)$)" .name }}
         {{- $entries = append $entries (printf "%s/%s" $pool.statefulSet .name) }}
         {{- $_ := set $values (last $entries) .value }}
       {{- end }}

@@ -121,13 +121,14 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The settings have properties for a role that no pool has, or [not for all nodes that read
     /// them](kafka-configuration.md#which-nodes-read-a-property). `properties.broker` does not apply to combined nodes.
-    /// Or a variable, a file or another unit hides a line. Or [a key is misspelt](kafka-configuration.md#misspelt-keys).
+    /// Or a variable, a file or another unit hides a line. Or a key is misspelt. For records, [that is an
+    /// error](kafka-configuration.md#properties-without-effect).
     ///
     /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one. Correct the key.
     PropertiesUnused,
 
-    /// A change or a start would delete records: the line of a retention is gone, or gets shorter before a pool's own variable
-    /// counts.
+    /// A change or a start would delete records: the line of a retention is gone, a new pool lacks it, or it gets shorter before
+    /// a pool's own variable counts.
     ///
     /// Write the line that the message shows, or roll out the variable first. See [what the webhook](kafka-configuration.md#what-the-webhook-checks)
     /// and [`init` check](kafka-configuration.md#what-init-checks).

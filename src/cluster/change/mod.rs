@@ -9,5 +9,6 @@ mod disks;
 mod notices;
 pub(super) mod pool_lines;
 mod pool_retention;
+pub(super) mod records;
 pub(super) mod properties;
 pub(super) mod rules;

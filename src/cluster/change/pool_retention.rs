@@ -3,12 +3,13 @@
 //! The agents apply a line at once. A variable counts only from the pod's restart on, and not beside a line with a smaller unit.
 
 use crate::base::{Finding, Reason};
-use crate::cluster::change::pool_lines::{is_shortened, pool_properties};
+use crate::cluster::broker_retention::{Retention, retention_falls, retentions};
+use crate::cluster::change::pool_lines::pool_properties;
 use crate::cluster::change::update::{SettingsUpdate, VariableLines, needs_care};
 use crate::cluster::live_properties::{LiveValue, live_keys};
 use crate::cluster::pool::Pool;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{CLEANUP_POLICY, OFFSETS_RETENTION, RETENTION_DEFAULTS};
+use crate::cluster::retention::{CLEANUP_POLICY, OFFSETS_RETENTION};
 use crate::cluster::server_properties::ServerProperties;
 
 pub(super) fn check(update: SettingsUpdate<'_>, pool: &Pool) -> Vec<Finding> {
@@ -32,22 +33,24 @@ fn check_pods(
     let shortened = shortened_keys(update, &before, &at_once);
 
     let mut findings = Vec::new();
-    for (key, default) in RETENTION_DEFAULTS.into_iter().filter(|(key, _)| *key != OFFSETS_RETENTION) {
+    let stages = retentions(&at_once).into_iter().zip(retentions(&after_rollout)).zip(retentions(&wanted));
+    for ((present, next), wanted) in stages {
+        let key = present.key;
         // The policy decides which of the limits Kafka deletes by.
-        if !shortened.iter().any(|other| *other == key || [*other, key].contains(&CLEANUP_POLICY)) {
+        let is_affected = shortened.iter().any(|other| *other == key || [*other, key].contains(&CLEANUP_POLICY));
+        if !is_affected || key == OFFSETS_RETENTION {
             continue;
         }
 
-        let [present, next] = [&at_once, &after_rollout].map(|properties| properties.line_in_use(key));
-        if may_keep_less(key, default, &at_once, &after_rollout) {
-            let problem = match (present.filter(|line| running.contains(line)), next) {
+        if may_keep_less(present, next) {
+            let problem = match (present.line.filter(|line| running.contains(line)), next.line) {
                 (Some(old), _) => format!("pods of {name} still have their former {}", old.origin),
                 (None, Some(new)) => format!("pods of {name} may not have {} yet", new.origin),
                 (None, None) => continue,
             };
             findings.push(refusal(&problem, "the change of the variable"));
-        } else if let Some((hiding, variable)) = next.zip(wanted.line_in_use(key))
-            && may_keep_less(key, default, &after_rollout, &wanted)
+        } else if let Some((hiding, variable)) = next.line.zip(wanted.line)
+            && may_keep_less(next, wanted)
         {
             // A smaller unit is also the way to cut the retention of such a pool without a restart.
             let problem = format!("{} hides {} of {name}", hiding.key, variable.origin);
@@ -62,18 +65,17 @@ fn check_pods(
 }
 
 /// A value that only the kubelet or a config provider has can be any.
-fn may_keep_less(key: &str, default: &str, one: &ServerProperties, other: &ServerProperties) -> bool {
-    let [line, other_line] = [one, other].map(|properties| properties.line_in_use(key));
-    let is_unknown = [line, other_line].into_iter().any(|line| matches!(LiveValue::of(line), LiveValue::Reference(_)));
-    line != other_line && (is_unknown || is_shortened(key, default, other, one))
+fn may_keep_less(one: Retention<'_>, other: Retention<'_>) -> bool {
+    let is_unknown =
+        [one.line, other.line].into_iter().any(|line| matches!(LiveValue::of(line), LiveValue::Reference(_)));
+    one.line != other.line && (is_unknown || one.keeps_less_than(other))
 }
 
 /// The keys of which running brokers will keep less.
 fn shortened_keys(update: SettingsUpdate<'_>, before: &ServerProperties, now: &ServerProperties) -> Vec<&'static str> {
     let live = live_keys(update.now.kafka_version);
-    let applied =
-        RETENTION_DEFAULTS.into_iter().filter(|(key, _)| live.contains(key) && now.uses_new_line(key, before));
-    applied.filter(|(key, default)| is_shortened(key, default, before, now)).map(|(key, _)| key).collect()
+    let named = retention_falls(before, now).into_iter().filter(|fall| fall.is_named);
+    named.map(|fall| fall.now.key).filter(|key| live.contains(key)).collect()
 }
 
 fn refusal(problem: &str, variable: &str) -> Finding {

@@ -1,32 +1,30 @@
-//! Changes of properties with which no pod starts, that delete records, or that have no effect.
+//! Changes of properties with which no pod starts, or that have no effect.
 //!
 //! Some properties restart no pod, so no rollout would stop at such a change.
 
 use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
-use crate::cluster::change::pool_lines::{is_shortened, pool_properties};
-use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
-use crate::cluster::change::{notices, pool_retention};
-use crate::cluster::kafka_rules::added_misspellings;
+use crate::cluster::change::pool_lines::pool_properties;
+use crate::cluster::change::update::{SettingsUpdate, without_effect};
+use crate::cluster::change::{notices, records};
 use crate::cluster::live_properties::live_keys;
 use crate::cluster::model::Cluster;
 use crate::cluster::node_properties::pool_refusals;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{OFFSETS_RETENTION, RETENTION_DEFAULTS, is_retention};
+use crate::cluster::retention::is_retention;
 use crate::cluster::server_properties::ServerProperties;
 use crate::kafka::MIN_INSYNC_REPLICAS;
 
 pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let mut findings = new_refusals(update);
+    findings.extend(records::check(update));
     for (old_pool, pool) in update.kept_pools() {
         let variables = update.variables_of(pool);
         let before = pool_properties(update.before, old_pool, variables);
         let now = pool_properties(update.now, pool, variables);
 
         if old_pool.roles.is_broker() && pool.roles.is_broker() {
-            findings.extend(shorter_retentions(&before, &now));
-            findings.extend(pool_retention::check(update, pool));
             findings.extend(removed_lines(update.now, &before, &now));
         }
 
@@ -35,46 +33,10 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
         let hidden = now.hidden_lines().into_iter().filter(|message| !known.contains(message));
         findings.extend(hidden.map(|message| without_effect(&format!("{message} in pool {}", pool.stateful_set))));
     }
-    let [old_lines, new_lines] = [update.before, update.now].map(|cluster| cluster.properties.all_lines());
-    findings.extend(added_misspellings(&old_lines, &new_lines, update.now.kafka_version));
     findings.extend(notices::properties(update));
 
     let mut known = BTreeSet::new();
     findings.retain(|finding| known.insert(finding.message.clone()));
-    findings
-}
-
-/// A finding for each key of which Kafka would keep less: a warning if a changed line names the value, and else a refusal.
-pub(crate) fn shorter_retentions(before: &ServerProperties, now: &ServerProperties) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (key, default) in RETENTION_DEFAULTS {
-        if !is_shortened(key, default, before, now) {
-            continue;
-        }
-
-        let [old, new] = [before, now].map(|properties| match properties.line_in_use(key) {
-            Some(line) => format!("`{}: {:.40}`", line.key, line.value),
-            None => format!("`{key}: {default}`"),
-        });
-        if now.uses_new_line(key, before) {
-            let topics = if key == OFFSETS_RETENTION {
-                "the topic of committed offsets"
-            } else {
-                "all topics without their own value"
-            };
-            findings.push(needs_care(&format!("properties: {new} deletes records that {old} keeps, in {topics}")));
-        } else {
-            let effect = match now.line_in_use(key) {
-                Some(_) => format!("delete records by {new} from their next restart on"),
-                None => format!("init would refuse their next pods, because the default {new} deletes records"),
-            };
-            let message = format!(
-                "properties: the brokers would lose {old}, and {effect}. To keep the records, write {old} in the \
-                 settings. To delete them, first give that line or variable the new value"
-            );
-            findings.push(Finding::refusal(Reason::RetentionDropped, message));
-        }
-    }
     findings
 }
 

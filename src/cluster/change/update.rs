@@ -20,16 +20,17 @@ pub struct SettingsUpdate<'a> {
     pub variables: &'a PoolVariables,
 }
 
-/// The properties from the variables of each stored StatefulSet, by its name. Those of a missing one are unknown.
+/// The properties from the variables of each stored StatefulSet, and of each new one of the chart, by its name. Those of a missing one are unknown.
 pub type PoolVariables = BTreeMap<String, VariableLines>;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct VariableLines {
     pub stored: Vec<PropertyLine>,
-    /// Those for retention after the same commit.
+    /// Those for records after the same commit.
     pub next: Vec<PropertyLine>,
     /// During a rollout: those of each earlier template that pods may still have.
     pub outdated: Vec<Vec<PropertyLine>>,
+    pub has_pods: bool,
 }
 
 /// What a node connects to another one for.

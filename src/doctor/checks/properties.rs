@@ -1,5 +1,6 @@
 //! Compares the properties files with those that `init` would write now.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -54,6 +55,13 @@ pub(crate) fn logins(pod: &str, release: KafkaVersion, properties: &ServerProper
         findings.push(finding.with_next(NextCommand::Explain));
     }
     findings
+}
+
+/// A finding for each message about a line for records that has no effect.
+pub fn dead_lines(messages: impl IntoIterator<Item = String>) -> Vec<DoctorFinding> {
+    let checked = CheckedObject::new(DoctorArea::Files, "properties");
+    let finding = |message| checked.critical(Reason::PropertiesUnused, message);
+    BTreeSet::from_iter(messages).into_iter().map(finding).collect()
 }
 
 /// The keys that a dynamic config overrides, and those that the pod's agent applies while Kafka runs.

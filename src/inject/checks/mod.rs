@@ -9,6 +9,6 @@ pub(super) mod names;
 mod heap;
 mod pod_spec;
 mod volumes;
-mod properties;
+pub(super) mod properties;
 pub(super) mod stateful_set;
 pub(super) mod start;

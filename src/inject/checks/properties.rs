@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::cluster;
-use crate::cluster::{Cluster, INIT_WILL_REFUSE, Pool, PropertyLine};
+use crate::cluster::{Cluster, INIT_WILL_REFUSE, Pool, PropertyLine, ServerProperties};
 use crate::inject::checks::{config_map, volumes};
+use crate::inject::variables::lines_of_env;
 use crate::kubernetes::{list, text};
 use crate::manifest::KafkaContainer;
 
@@ -41,30 +42,35 @@ pub(crate) fn config_map_warnings(
     config_maps: ConfigMapLookup<'_>,
 ) -> Vec<String> {
     let mut problems = Vec::new();
-    let mut by_key = BTreeMap::new();
-    for result in [of_files(kafka, pool, cluster, config_maps), of_env_from(kafka, cluster, config_maps)] {
+    let mut lines = Vec::new();
+    for result in [of_files(kafka, cluster, config_maps), of_env_from(kafka, cluster, config_maps)] {
         match result {
-            Ok(lines) => by_key.extend(lines.into_iter().map(|line| (line.key.clone(), line))),
+            Ok(more) => lines.extend(more),
             Err(findings) => problems.extend(findings),
         }
     }
     // The container's own variables take precedence. The plan has refused invalid ones.
-    let environment = cluster::entry_point_environment(kafka.list("env"));
-    for line in cluster::properties_from_variables(&environment, kafka.profile(), cluster).into_iter().flatten() {
-        by_key.remove(&line.key);
-    }
-    let lines: Vec<PropertyLine> = by_key.into_values().collect();
-    problems.extend(cluster::rejected_properties(&lines, cluster.kafka_version, false));
-    let warnings = problems.iter().map(|problem| format!("{INIT_WILL_REFUSE}{problem}"));
-    warnings.chain(cluster::new_cluster_warnings(&lines, cluster)).take(MAX_WARNINGS).collect()
+    let variables = lines_of_env(kafka.list("env"), kafka.profile(), cluster);
+    let mut in_use = ServerProperties::of_roles(lines, pool.roles).lines;
+    in_use.retain(|line| variables.iter().all(|variable| variable.key != line.key));
+
+    problems.extend(cluster::rejected_properties(&in_use, cluster.kafka_version, false));
+    problems.iter().map(|problem| format!("{INIT_WILL_REFUSE}{problem}")).take(MAX_WARNINGS).collect()
 }
 
-fn of_files(
+/// The valid lines of a pod's files, of its `envFrom` and of its variables.
+pub(crate) fn pod_lines(
     kafka: &KafkaContainer<'_>,
-    pool: &Pool,
     cluster: &Cluster,
     config_maps: ConfigMapLookup<'_>,
-) -> LinesResult {
+) -> Vec<PropertyLine> {
+    let variables = lines_of_env(kafka.list("env"), kafka.profile(), cluster);
+    let mut from_maps = of_env_from(kafka, cluster, config_maps).unwrap_or_default();
+    from_maps.retain(|line| variables.iter().all(|variable| variable.origin != line.origin));
+    [of_files(kafka, cluster, config_maps).unwrap_or_default(), from_maps, variables].concat()
+}
+
+fn of_files(kafka: &KafkaContainer<'_>, cluster: &Cluster, config_maps: ConfigMapLookup<'_>) -> LinesResult {
     let folder = Path::new(&cluster.properties_folder);
     let mut files: BTreeMap<PathBuf, &str> = BTreeMap::new();
     for mount in kafka.list("volumeMounts") {
@@ -83,7 +89,7 @@ fn of_files(
             }
         }
     }
-    cluster::properties_from_files(files.iter().map(|(path, text)| (path.as_path(), text.as_bytes())), pool.roles)
+    cluster::properties_from_files(files.iter().map(|(path, text)| (path.as_path(), text.as_bytes())))
 }
 
 /// The name and the text of each file that a volume with this source has.

@@ -16,6 +16,7 @@ pub fn properties_snapshot(wanted: &WantedProperties, plan: Option<&PropertyPlan
         has_current_file: wanted.has_current_file() && plan.is_some_and(|plan| !plan.needs_cluster_value),
         in_force: plan.is_some_and(PropertyPlan::is_in_force),
         hidden_line: wanted.properties.hidden_lines().first().map(BoundedText::new),
+        dead_line: wanted.dead_line.as_ref().map(BoundedText::new),
     }
 }
 

@@ -94,6 +94,7 @@ async fn follow_up(
     // These findings are added last, because they explain no fault of a node that runs.
     dependencies::check_ca(&session.cluster, published, settings, report);
     dependencies::check_formed_mark(session, settings, &snapshots, report).await;
+    dependencies::check_dead_lines(session, settings, &snapshots, report).await;
     report.append(&observed.of_dependencies);
     next_stop::check_next_stop(session, report).await;
     stateful_sets::check_leftovers(session, report).await;

@@ -6,17 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
+
 use crate::base::{Reason, error_chain};
-use crate::cluster::{CertificateConfig, Cluster};
+use crate::cluster::{CertificateConfig, Cluster, PodLines};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorReport, DoctorSeverity, NextCommand};
 use crate::health::Snapshot;
-use crate::kubernetes::SETTINGS_KEY;
+use crate::inject::variable_lines;
+use crate::kubernetes::{ApiResource, SETTINGS_KEY};
 use crate::plugin::check;
 use crate::program::CommandError;
 use crate::session::ClusterSession;
 use crate::state::{ConfigMapData, PublishedCaStatus};
 use crate::workloads::{ClusterPod, StatefulSet};
-use crate::{doctor, state};
+use crate::{cluster, doctor, state};
 
 /// The valid settings by the names of their ConfigMaps. The pods of a cluster usually name one.
 pub(super) type ClusterSettings = BTreeMap<String, Cluster>;
@@ -44,6 +47,29 @@ pub(super) async fn check_settings(
         valid.extend(settings.ok().map(|settings| (name.to_owned(), settings)));
     }
     valid
+}
+
+/// An agent sees the files and variables of its own pod. Only the StatefulSets show what all pools have.
+pub(super) async fn check_dead_lines(
+    session: &ClusterSession,
+    settings: &ClusterSettings,
+    snapshots: &[&Snapshot],
+    report: &mut DoctorReport,
+) {
+    let Some(cluster) = settings.values().next() else { return };
+    let mut pod_lines = PodLines::new();
+    for pool in &cluster.pools {
+        let path = ApiResource::STATEFUL_SETS.named(session.api.namespace(), &pool.stateful_set);
+        // The check of the StatefulSets reports one that cannot be read.
+        if let Ok(Some(set)) = async { session.api.find::<Value>(&path?).await }.await {
+            let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
+            pod_lines.insert(pool.stateful_set.clone(), variable_lines(template, cluster));
+        }
+    }
+
+    let of_pools = cluster::dead_lines(cluster, &pod_lines).into_iter().map(|dead| dead.message);
+    let of_agents = snapshots.iter().filter_map(|snapshot| snapshot.properties.as_ref()?.dead_line.as_ref());
+    report.all.extend(doctor::dead_lines(of_pools.chain(of_agents.map(ToString::to_string))));
 }
 
 pub(super) async fn check_formed_mark(

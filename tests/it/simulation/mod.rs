@@ -9,6 +9,7 @@ mod recovery;
 mod replacement;
 mod membership;
 mod live_properties;
+mod retention;
 mod unattended;
 
 /// SplitMix64: the same numbers for the same seed, on any machine.

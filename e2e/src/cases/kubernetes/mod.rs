@@ -143,6 +143,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
         case(USUAL, "changed-variable", &["events-0"], pool_retention::changed_variable),
+        case(USUAL, "new-pool", &["events-0"], pool_retention::new_pool),
         case(USUAL, "undo/helm-3", COMBINED_PODS, undo::with_helm_3),
         TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "undo/helm-4", COMBINED_PODS, undo::with_helm_4) }
             .needs([Prerequisite::Conda(HELM_4)]),

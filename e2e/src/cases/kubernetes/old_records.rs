@@ -1,6 +1,7 @@
 //! Judges a retention in pods by a record that is dated ten days back.
 
 use anyhow::Result;
+use serde_json::json;
 
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::production::java_command;
@@ -29,7 +30,41 @@ impl<'a> OldRecord<'a> {
     pub(super) fn verify_kept(&self) -> Result<()> {
         let expired = new_topic();
         self.client(&["backdate", &expired, "1000"])?;
-        wait::until("Kafka deletes an expired record", || wait::holds(self.count(&expired)? == 0, String::new))?;
+        self.verify_outlives(&expired)
+    }
+
+    /// The same after a move of its only replica to this broker.
+    pub(super) fn verify_kept_on(&self, broker: u32) -> Result<()> {
+        let expired = new_topic();
+        self.client(&["backdate", &expired, "-1"])?;
+
+        let partitions =
+            [&self.topic, &expired].map(|topic| json!({"topic": topic, "partition": 0, "replicas": [broker]}));
+        let plan = json!({"version": 1, "partitions": partitions});
+        self.kafka.in_kafka("events-0", &format!("echo '{plan}' > /tmp/moves.json"))?;
+        let reassign = |step| {
+            self.kafka.run_tool(
+                "events-0",
+                "reassign-partitions",
+                &format!("--reassignment-json-file /tmp/moves.json {step}"),
+            )
+        };
+        reassign("--execute")?;
+        self.kafka.context.eventually("both records are on the other broker", || {
+            let report = reassign("--verify")?;
+            wait::holds(report.matches("is completed").count() == 2, || report)
+        })?;
+
+        self.kafka.run_tool(
+            "events-0",
+            "configs",
+            &format!("--alter --topic {expired} --add-config retention.ms=1000"),
+        )?;
+        self.verify_outlives(&expired)
+    }
+
+    fn verify_outlives(&self, expired: &str) -> Result<()> {
+        wait::until("Kafka deletes an expired record", || wait::holds(self.count(expired)? == 0, String::new))?;
 
         let count = wait::until("the topic has a leader", || self.count(&self.topic))?;
         self.kafka.context.verify_observed("the ten-day-old record is there", count == 1, count)

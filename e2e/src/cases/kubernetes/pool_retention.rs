@@ -1,4 +1,4 @@
-//! A pool keeps its retention by a variable, while the line for all pools gets shorter.
+//! A pool keeps its retention by a variable, while the line for all pools gets shorter, or another pool is added.
 
 use anyhow::{Context, Result};
 
@@ -6,6 +6,7 @@ use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::old_records::{FAST_CHECKS, OldRecord};
 use crate::cases::kubernetes::page_reader::{PageReader, read_page};
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::volumes::create_volume;
 use crate::wait;
 
 const MONTH: &str = "settings: {properties: {all: {log.retention.hours: 720}}}";
@@ -54,6 +55,29 @@ pub(super) fn changed_variable(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     let cut = read_page("how-to/topics-and-companions.md#Cut the retention of a topic")?;
     PageReader::new(kafka)?.follow_text(&cut.replace("payments", &record.topic))?;
+    record.expect_deleted()
+}
+
+/// Takes both ways out of the refusal, with an old record on the new broker.
+pub(super) fn new_pool(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    let old_pool = format!("{{roles: [broker, controller], {VARIABLE}}}");
+    let with_new_pool =
+        |env: &str| format!("pools: [{old_pool}, {{name: new, roles: [broker], nodeIds: {{first: 1000}}, {env}}}]");
+    kafka.install_chart(&["replicas: 1", FAST_CHECKS, &format!("pools: [{old_pool}]")])?;
+    expect_formed(kafka)?;
+    create_volume(kafka, "events-new-0")?;
+    let record = OldRecord::write(kafka)?;
+
+    let refusal = kafka.upgrade_chart(&[&with_new_pool("")]).err().context("the new pool is admitted")?.to_string();
+    let has_ways_out =
+        ["720", "168"].iter().all(|hours| refusal.contains(&format!("KAFKA_LOG_RETENTION_HOURS={hours}")));
+    kafka.context.verify_observed("the refusal names both variables", has_ways_out, &refusal)?;
+
+    kafka.upgrade_chart(&[&with_new_pool(VARIABLE)])?;
+    kafka.kubectl(&["rollout", "status", "statefulset", "events-new", "--timeout=10m"])?;
+    record.verify_kept_on(1000)?;
+
+    kafka.upgrade_chart(&[&with_new_pool(&VARIABLE.replace("720", "168"))])?;
     record.expect_deleted()
 }
 

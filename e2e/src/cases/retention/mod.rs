@@ -2,6 +2,7 @@
 //! agent and `init` alone must keep the record.
 
 mod trial;
+mod oracle;
 
 pub(crate) use trial::{RETENTION_NOTE, line_that_keeps};
 
@@ -17,6 +18,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 /// A name and its steps. Each sequence begins in the state that the one before it leaves.
 type Sequence = (&'static str, &'static [Step]);
 
+const WEEK: &str = "log.retention.hours: 168";
 const MONTH: &str = "log.retention.hours: 720";
 const FOR_EVER: &str = "log.retention.ms: -1";
 const USUAL_POD: Step = NewPod(MONTH, PodKind::Usual);
@@ -31,9 +33,10 @@ const LIVE: &[Sequence] = &[
         "an uncovered unit",
         &[Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
     ),
-    ("a reinstallation after a live change", &[Commit(FOR_EVER), Produce, Reinstall]),
+    ("a reinstallation after a live change", &[Commit(FOR_EVER), Produce, Reinstall("")]),
     ("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
-    ("a lost variable", &[Produce, Reinstall]),
+    ("a lost variable", &[Produce, Reinstall("")]),
+    ("a lost variable above a line", &[NewPod(WEEK, PodKind::WithVariable), Produce, Reinstall(WEEK)]),
     (
         "a reverted cut in a snapshot",
         &[
@@ -74,7 +77,8 @@ pub(crate) fn cases() -> Vec<TestCase> {
         let name = format!("kafka/retention/{release}/records");
         TestCase::standalone(CaseTag::Kafka, name, 1, move |context| run(context, release, sequences))
     };
-    [("4.4.0", LIVE), ("3.8.0", NOT_LIVE)].map(case).into()
+    let oracle = TestCase::standalone(CaseTag::Java, "java/retention-oracle", 1, oracle::compare).exclusive("cargo");
+    [("4.4.0", LIVE), ("3.8.0", NOT_LIVE)].map(case).into_iter().chain([oracle]).collect()
 }
 
 fn run(context: &CaseContext<'_>, release: &str, sequences: &[Sequence]) -> Result<()> {

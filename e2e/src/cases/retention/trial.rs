@@ -30,8 +30,8 @@ pub(super) enum Step {
     ByHand(&'static str),
     /// With these lines.
     NewPod(&'static str, PodKind),
-    /// A new pod without lines or variables. If `init` refuses it, a person writes the line that keeps the records.
-    Reinstall,
+    /// A new pod with these lines, and without variables. If `init` refuses it, a person does what keeps the records.
+    Reinstall(&'static str),
     /// As on a disk of an earlier release, `init` then knows no former retention.
     LoseNote,
     AgentRestarts,
@@ -70,7 +70,7 @@ pub(crate) const RETENTION_NOTE: &str = "kraftlet-retention.json";
 
 /// The line that a refusal of `init` offers to keep the records.
 pub(crate) fn line_that_keeps(refusal: &str) -> Option<&str> {
-    refusal.split_once("` to keep the records")?.0.rsplit('`').next()
+    refusal.split_once("To keep the records, write `")?.1.split('`').next()
 }
 
 impl<'a> Trial<'a> {
@@ -118,11 +118,14 @@ impl<'a> Trial<'a> {
                 }
                 self.start_pod(lines, kind)
             }
-            Step::Reinstall => {
+            Step::Reinstall(lines) => {
                 self.cluster.stop_pod(POD)?;
-                self.write_settings("")?;
+                self.write_settings(lines)?;
                 let output = self.cluster.try_init(POD, &self.cluster.settings_file(), &[])?;
-                self.start_pod(line_that_keeps(&output.stderr).unwrap_or_default(), PodKind::Usual)
+                match line_that_keeps(&output.stderr) {
+                    Some("KAFKA_LOG_RETENTION_HOURS=720") => self.start_pod(lines, PodKind::WithVariable),
+                    line => self.start_pod(line.unwrap_or(lines), PodKind::Usual),
+                }
             }
             Step::LoseNote => {
                 let note = self.cluster.node(POD)?.data_folder().join(RETENTION_NOTE);

@@ -1,0 +1,144 @@
+//! Rule 1: a line for records takes effect, or is refused. This file finds the lines that do not.
+//!
+//! They are refused when they are added or changed, and in a new cluster. A node that has run with one restarts, and
+//! `doctor` fails. Such a line is never passed on to the nodes that it was meant for, because it could delete records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::{Finding, Reason};
+use crate::cluster::derived_properties::replication_lines;
+use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, smallest_unit_key};
+use crate::cluster::kafka_rules::{MAX_LINES_OUTSIDE_POD, misspelling_for_records};
+use crate::cluster::model::Cluster;
+use crate::cluster::pool::{Pool, ProcessRoles};
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::property_readers::is_read_by;
+use crate::cluster::record_keys::{decides_fate_of_records, kafka_default, protects_less};
+use crate::cluster::server_properties::ServerProperties;
+use crate::kafka::MIN_INSYNC_REPLICAS;
+
+/// The lines in the properties files and variables of each pool, by its StatefulSet. Those of a missing pool are unknown.
+pub type PodLines = BTreeMap<String, Vec<PropertyLine>>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeadLine {
+    pub line: PropertyLine,
+    /// The line, the cause, and where the line belongs.
+    pub message: String,
+}
+
+/// Without those that have Kafka's default, such as the 168 hours of its sample file.
+pub fn dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
+    let has_default = |line: &PropertyLine| kafka_default(&line.key).is_some_and(|value| has_value(line, value));
+    let settings = cluster.properties.all_lines();
+    let lines = settings.iter().chain(pod_lines.values().flatten()).filter(|line| !has_default(line));
+    find_among(lines, cluster, pod_lines)
+}
+
+/// The same as far as one node can tell from its `properties`.
+pub fn dead_lines_of_node(cluster: &Cluster, pool: &Pool, properties: &ServerProperties) -> Vec<DeadLine> {
+    let all = properties.replaced.iter().chain(&properties.lines).chain(&properties.of_other_roles);
+    let own = all.filter(|line| matches!(line.origin, PropertyOrigin::File(_) | PropertyOrigin::Environment(_)));
+    dead_lines(cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
+}
+
+/// A refusal for each dead line that `now` has and `before` has not. A cluster that runs with one can make other changes.
+pub(crate) fn added_dead_lines(
+    [before, now]: [&[PropertyLine]; 2],
+    cluster: &Cluster,
+    pod_lines: &PodLines,
+) -> Vec<Finding> {
+    let known = BTreeSet::from_iter(before.iter().map(identity));
+    let added = now.iter().filter(|line| !known.contains(&identity(line))).take(MAX_LINES_OUTSIDE_POD);
+    find_among(added, cluster, pod_lines).into_iter().map(DeadLine::refusal).collect()
+}
+
+impl DeadLine {
+    pub(crate) fn refusal(self) -> Finding {
+        Finding::refusal(Reason::PropertiesUnused, self.message)
+    }
+}
+
+fn find_among<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {
+    let mut known = BTreeSet::new();
+    let mut dead = Vec::new();
+    for line in lines.filter(|line| known.insert(identity(line))) {
+        let message = if decides_fate_of_records(&line.key) {
+            cause(line, &nodes_that_need(line, cluster, pods), cluster)
+                .map(|cause| format!("{} ({}) {cause}", line.quoted(), line.origin))
+        } else {
+            misspelling_for_records(line, cluster.kafka_version)
+        };
+        dead.extend(message.map(|message| DeadLine { line: line.clone(), message }));
+    }
+    dead
+}
+
+/// Why the `nodes` do not do what the line says; `None` if some do, or if they keep more.
+fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluster: &Cluster) -> Option<String> {
+    let has_line =
+        |properties: &ServerProperties| properties.lines.contains(line) || properties.replaced.contains(line);
+    let has_effect = |properties: &ServerProperties| match properties.line_in_use(&line.key) {
+        Some(used) => has_value(line, &in_smallest_unit(&used.key, &used.value)),
+        None => kafka_default(&line.key).is_some_and(|value| has_value(line, value)),
+    };
+
+    // With eligible leader replicas, the active controller stores its own value for all brokers.
+    let is_of_brokers = nodes.iter().any(|(roles, node)| roles.is_broker() && node.lines.contains(line));
+    if line.key == MIN_INSYNC_REPLICAS && is_of_brokers && cluster.metadata_version.has_eligible_leaders() {
+        let mut controllers = nodes.iter().filter(|(roles, node)| !roles.is_broker() && !has_effect(node));
+        if let Some(stored) = controllers.find_map(|(_, node)| node.line_in_use(&line.key)) {
+            return Some(format!(
+                "has no effect, because the controllers store {} ({}) for all brokers; want one value, in properties.all",
+                stored.quoted(),
+                stored.origin
+            ));
+        }
+    }
+
+    if nodes.iter().any(|(_, node)| has_effect(node)) {
+        return None;
+    }
+    if !nodes.iter().any(|(_, node)| has_line(node)) {
+        return Some("reaches no node that reads it; want it in properties.all of the settings".to_owned());
+    }
+    let mut in_use =
+        nodes.iter().filter(|(_, node)| has_line(node)).filter_map(|(_, node)| node.line_in_use(&line.key));
+    let hiding = in_use.find(|used| protects_less(used, line))?;
+    Some(format!(
+        "is hidden by {} ({}), which keeps less; want the value there, and only one of both lines",
+        hiding.quoted(),
+        hiding.origin
+    ))
+}
+
+/// The roles and the properties for records of each kind of node that needs the key of this line.
+fn nodes_that_need(line: &PropertyLine, cluster: &Cluster, pods: &PodLines) -> Vec<(ProcessRoles, ServerProperties)> {
+    let has_key = |other: &&PropertyLine| smallest_unit_key(&other.key) == smallest_unit_key(&line.key);
+    let settings = cluster.properties.all_lines();
+
+    // A pool whose lines are unknown may have the same file or variable.
+    let beside = pods.values().find(|lines| lines.contains(line)).into_iter().flatten();
+    let assumed = Vec::from_iter(beside.filter(|other| other.origin == line.origin).cloned());
+
+    let mut unknown = BTreeSet::new();
+    let mut nodes = Vec::new();
+    for pool in cluster.pools.iter().filter(|pool| is_read_by(&line.key, pool.roles)) {
+        let own = pods.get(&pool.stateful_set);
+        if own.is_some() || unknown.insert(pool.roles) {
+            let defaults = replication_lines(cluster, pool.roles);
+            let lines = defaults.iter().chain(&settings).chain(own.unwrap_or(&assumed)).filter(has_key);
+            nodes.push((pool.roles, ServerProperties::of_roles(lines.cloned().collect(), pool.roles)));
+        }
+    }
+    nodes
+}
+
+/// `value` is in the smallest unit.
+fn has_value(line: &PropertyLine, value: &str) -> bool {
+    is_same_value(&in_smallest_unit(&line.key, &line.value), value)
+}
+
+fn identity(line: &PropertyLine) -> (&PropertyOrigin, &str, &str) {
+    (&line.origin, &line.key, &line.value)
+}

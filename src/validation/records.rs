@@ -1,0 +1,87 @@
+//! The two rules about records, for a new or changed StatefulSet.
+
+use serde_json::Value;
+
+use crate::base::Finding;
+use crate::cluster;
+use crate::cluster::{Cluster, DeadLine, PodLines, Pool, PoolVariables, PropertyLine, decides_fate_of_records};
+use crate::inject::{AdmissionRequest, variable_lines};
+use crate::kubernetes::object_name;
+use crate::manifest::InjectionRefusal;
+use crate::validation::claims::is_recreation;
+use crate::validation::variables::{is_newly_accepted, pool_variables};
+
+pub(crate) struct VariableChange<'a> {
+    request: &'a AdmissionRequest,
+    cluster: &'a Cluster,
+    pub pool: &'a Pool,
+    /// The old and the new one. A new StatefulSet has no old one.
+    templates: [&'a Value; 2],
+    before: Vec<PropertyLine>,
+    now: Vec<PropertyLine>,
+}
+
+impl<'a> VariableChange<'a> {
+    /// `None` if the request leaves the properties of all pools as they are.
+    pub(crate) fn of(request: &'a AdmissionRequest, cluster: &'a Cluster) -> Option<Self> {
+        let pool = cluster.pool(object_name(&request.object))?;
+        let sets = [&request.old_object, &request.object];
+        let templates = sets.map(|set| set.pointer("/spec/template").unwrap_or(&Value::Null));
+        let [before, now] = templates.map(|template| variable_lines(template, cluster));
+
+        let is_change = if request.old_object.is_null() { !is_recreation(request) } else { before != now };
+        is_change.then_some(Self { request, cluster, pool, templates, before, now })
+    }
+
+    /// Returns the warnings. `is_new_pool` holds for a StatefulSet without disks beside others that have pods.
+    pub(crate) fn check(
+        &self,
+        others: &PoolVariables,
+        config_map: &Value,
+        is_new_pool: bool,
+    ) -> Result<Vec<String>, InjectionRefusal> {
+        let Self { cluster, pool, .. } = *self;
+        let pod_lines = self.pod_lines(others, config_map);
+        let [before, now] = [&self.before, &self.now].map(|lines| cluster::pool_properties(cluster, pool, lines));
+
+        let mut findings = Vec::new();
+        if !self.request.old_object.is_null() {
+            findings.extend(cluster::added_dead_lines([&self.before, &self.now], cluster, &pod_lines));
+            if pool.roles.is_broker() {
+                findings.extend(cluster::shorter_retentions([&before, &now], cluster, pool));
+            }
+        } else if !cluster.is_formed() {
+            // `init` refuses the others. It does not see the variables of other pools, and no longer refuses a broker
+            // once the controllers have formed the cluster.
+            let of_settings = cluster::dead_lines(cluster, &PodLines::new());
+            let dead = cluster::dead_lines(cluster, &pod_lines).into_iter().filter(|dead| !of_settings.contains(dead));
+            findings.extend(dead.map(DeadLine::refusal));
+        } else if is_new_pool {
+            findings.extend(cluster::added_dead_lines([&[], &self.now], cluster, &pod_lines));
+            for other in cluster.pools.iter().filter(|other| other.roles.is_broker() && pool.roles.is_broker()) {
+                let Some(variables) = others.get(&other.stateful_set).filter(|lines| lines.has_pods) else { continue };
+                let running = cluster::pool_properties(cluster, other, &variables.stored).with_other_roles(Vec::new());
+                findings.extend(cluster::new_pool_refusals([&running, &now], other, cluster, pool));
+            }
+        }
+
+        let is_refused = |finding: &Finding| finding.is_refusal() && !is_newly_accepted(finding.reason, self.templates);
+        let refusals = Vec::from_iter(findings.extract_if(.., |finding| is_refused(finding)));
+        let Some(first) = refusals.first() else { return Ok(findings.iter().map(Finding::with_reason).collect()) };
+        let messages = Vec::from_iter(refusals.iter().map(|refusal| refusal.message.as_str()));
+        Err(InjectionRefusal::new(first.reason, messages.join(". Also: ")))
+    }
+
+    /// The variables of all pools after this commit. If the chart has not announced one of this pool, as after a patch of
+    /// its output, those of the others are unknown.
+    fn pod_lines(&self, others: &PoolVariables, config_map: &Value) -> PodLines {
+        let announced = pool_variables(&self.request.object, config_map, self.cluster).next;
+        let mut for_records = self.now.iter().filter(|line| decides_fate_of_records(&line.key));
+
+        let mut pod_lines = PodLines::from([(self.pool.stateful_set.clone(), self.now.clone())]);
+        if for_records.all(|line| announced.contains(line)) {
+            pod_lines.extend(others.iter().map(|(name, lines)| (name.clone(), lines.next.clone())));
+        }
+        pod_lines
+    }
+}

@@ -1,0 +1,161 @@
+//! Reads the variables of the pools of a cluster, their pods and their PVCs, for the review of a change.
+//!
+//! This file does I/O.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use kube::core::params::ListParams;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::base::{Reason, error_chain};
+use crate::cluster::{Cluster, Pool, PoolVariables, PropertyLine, VariableLines};
+use crate::inject::variable_lines;
+use crate::kubernetes::{
+    ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, RETENTION_VALUES_ANNOTATION, TENANT_PAGE_SIZE, annotation,
+};
+use crate::manifest::InjectionRefusal;
+use crate::validation;
+use crate::webhook::whole_stateful_set;
+use crate::workloads::{KnownMetadata, Pod};
+
+pub(super) struct PoolReader<'a, F> {
+    pub api: &'a ApiClient,
+    pub namespace: &'a str,
+    /// Is called before each request to the API server.
+    pub count_read: &'a F,
+}
+
+#[derive(Deserialize)]
+struct ListedClaim {
+    metadata: KnownMetadata,
+}
+
+/// These limit the reads and the memory of a review. They suffice for two pools in each zone, with a hundred variables.
+const MAX_POOLS_WITH_VARIABLES: usize = 8;
+const MAX_VARIABLE_BYTES: usize = 8 * 1024;
+
+/// A rollout has two, and one more for each change that interrupts it.
+const MAX_TEMPLATES: usize = 4;
+
+impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
+    /// The variables that a change of the settings may meet.
+    pub(super) async fn variables_for_change(
+        &self,
+        before: &Cluster,
+        now: &Cluster,
+        config_maps: [&Value; 2],
+    ) -> Result<PoolVariables, InjectionRefusal> {
+        let [old_values, new_values] = config_maps.map(|map| annotation(map, RETENTION_VALUES_ANNOTATION));
+        let has_same_pools =
+            now.pools.iter().all(|pool| before.pool(&pool.stateful_set).is_some_and(|old| old.roles == pool.roles));
+        if before.properties.by_name() == now.properties.by_name() && old_values == new_values && has_same_pools {
+            return Ok(PoolVariables::new());
+        }
+
+        let [_, new_map] = config_maps;
+        let names = before.pools.iter().map(|pool| pool.stateful_set.as_str()).collect();
+        let mut variables = self.variables(names, now, config_maps).await?;
+        for (name, lines) in variables.iter_mut().filter(|(_, lines)| !lines.outdated.is_empty()) {
+            lines.outdated.extend(self.variables_of_pods(before, name).await?);
+        }
+        for pool in now.pools.iter().filter(|pool| before.pool(&pool.stateful_set).is_none()) {
+            let next = validation::announced_lines(&pool.stateful_set, new_map, now);
+            variables.extend(
+                next.map(|next| (pool.stateful_set.clone(), VariableLines { next, ..VariableLines::default() })),
+            );
+        }
+        Ok(variables)
+    }
+
+    /// Those of the StatefulSets with these `names`. One that cannot be read is left out, unless one of the old and the new
+    /// ConfigMap announces variables for it.
+    pub(super) async fn variables(
+        &self,
+        mut names: Vec<&str>,
+        cluster: &Cluster,
+        config_maps: [&Value; 2],
+    ) -> Result<PoolVariables, InjectionRefusal> {
+        let [_, new_map] = config_maps;
+        let is_announced =
+            |name: &str| config_maps.iter().any(|map| !validation::announced_variables(map, name).is_empty());
+        names.sort_by_cached_key(|name| !is_announced(name));
+
+        let mut variables = PoolVariables::new();
+        for name in names.into_iter().take(MAX_POOLS_WITH_VARIABLES) {
+            (self.count_read)()?;
+            let set = match whole_stateful_set::read(self.api, self.namespace, name).await {
+                Ok(Some(set)) => set,
+                Err(error) if is_announced(name) && !error.is_not_found() => {
+                    return Err(unreadable(format!("StatefulSet {name}"), &error));
+                }
+                _ => continue,
+            };
+            let lines = validation::pool_variables(&set, new_map, cluster);
+            if is_small(&lines.stored) && is_small(&lines.next) {
+                variables.insert(name.to_owned(), lines);
+            }
+        }
+        Ok(variables)
+    }
+
+    pub(super) async fn list_pods(
+        &self,
+        cluster: &Cluster,
+        add: &mut (dyn FnMut(Pod) + Send),
+    ) -> Result<(), InjectionRefusal> {
+        (self.count_read)()?;
+        let selection =
+            ListParams::default().labels(&format!("{CLUSTER_ANNOTATION}={}", cluster.name)).limit(TENANT_PAGE_SIZE);
+        let listed =
+            async { self.api.for_each(&ApiResource::PODS.in_namespace(self.namespace)?, selection, add).await };
+        listed.await.map(drop).map_err(|error| unreadable("the pods", &error))
+    }
+
+    /// Reads one pod of each template. Only these still show a variable that the StatefulSet has lost.
+    async fn variables_of_pods(
+        &self,
+        cluster: &Cluster,
+        set: &str,
+    ) -> Result<Vec<Vec<PropertyLine>>, InjectionRefusal> {
+        let mut by_template = BTreeMap::new();
+        let mut add = |pod: Pod| {
+            let is_of_set = pod.metadata.controlling_owner().is_some_and(|owner| owner.name == set);
+            if is_of_set && by_template.len() < MAX_TEMPLATES {
+                by_template.entry(pod.metadata.labels.revision).or_insert(pod.metadata.name);
+            }
+        };
+        self.list_pods(cluster, &mut add).await?;
+
+        let mut variables = Vec::new();
+        for name in by_template.values() {
+            (self.count_read)()?;
+            let pod = match whole_stateful_set::read_pod(self.api, self.namespace, name).await {
+                Err(error) if error.is_not_found() => None,
+                result => result.map_err(|error| unreadable(format!("pod {name}"), &error))?,
+            };
+            variables.extend(pod.map(|pod| variable_lines(&pod, cluster)).filter(|lines| is_small(lines)));
+        }
+        Ok(variables)
+    }
+}
+
+/// Whether a pod of one of these pools has a PVC.
+pub(super) async fn has_claims(api: &ApiClient, namespace: &str, pools: &[Pool]) -> ApiResult<bool> {
+    // A PVC has the name of its template, and then that of its pod.
+    let suffixes = Vec::from_iter(pools.iter().flat_map(Pool::pods).map(|pod| format!("-{pod}")));
+    let mut has_claim = false;
+    let mut add = |claim: ListedClaim| has_claim |= suffixes.iter().any(|suffix| claim.metadata.name.ends_with(suffix));
+    let selection = ListParams::default().limit(TENANT_PAGE_SIZE);
+    api.for_each(&ApiResource::CLAIMS.in_namespace(namespace)?, selection, &mut add).await?;
+    Ok(has_claim)
+}
+
+pub(super) fn unreadable(object: impl Display, error: &dyn std::error::Error) -> InjectionRefusal {
+    InjectionRefusal::new(Reason::SettingsUnreadable, format!("{object} cannot be read: {}", error_chain(error)))
+}
+
+fn is_small(lines: &[PropertyLine]) -> bool {
+    lines.iter().map(|line| line.key.len() + line.value.len()).sum::<usize>() <= MAX_VARIABLE_BYTES
+}

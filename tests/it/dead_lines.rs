@@ -1,0 +1,135 @@
+//! Lines for records that have no effect, and changes of pools, beside those that `simulation/retention` generates.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::settings_changes::{assert_refused, commit, config_map, update_beside};
+use crate::support::disruption_reviews::example;
+use crate::support::fake_api_server::FakeApiObjects;
+use crate::support::local_cluster::{POD_VARIABLE, assert_exit, text};
+use crate::support::running_sidecar::{initialized, single_node, start_sidecar, status_with};
+
+const FORMED: &str = "clusterId: q0vKzSbHQm6oXGrJv8mYmA\nformed: true\nquorum: {type: static}\n";
+const COMBINED: &str = "{statefulSet: events, roles: [broker, controller], replicas: 3}";
+const CONTROLLERS: &str = "{statefulSet: events, roles: [controller], replicas: 3}";
+const BROKERS: &str = "{statefulSet: more, service: events, roles: [broker], replicas: 3, nodeIds: {first: 1000}}";
+
+fn settings(pools: &[&str], properties: &str) -> String {
+    format!("pools: [{}]\nproperties: {{{properties}}}\n", pools.join(", "))
+}
+
+fn set(name: &str, variables: &[(&str, &str)]) -> Value {
+    let mut set = example("StatefulSet");
+    set["metadata"]["name"] = json!(name);
+    set["status"] = json!({"replicas": 3, "updatedReplicas": 3});
+    let env = variables.iter().map(|(name, value)| json!({"name": name, "value": value}));
+    set["spec"]["template"]["spec"]["containers"][0]["env"] = env.collect();
+    set
+}
+
+fn running(pools: &[&str], sets: &[&Value]) -> FakeApiObjects {
+    let objects = FakeApiObjects::default();
+    objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&(settings(pools, "") + FORMED)));
+    for set in sets {
+        let name = set["metadata"]["name"].as_str().unwrap();
+        objects.put(&format!("/apis/apps/v1/namespaces/prod/statefulsets/{name}"), Value::clone(set));
+    }
+    objects
+}
+
+#[tokio::test]
+async fn line_for_replicas_takes_effect_or_is_refused() {
+    let dedicated = [CONTROLLERS, BROKERS];
+    for (pools, properties, want) in [
+        (&[COMBINED][..], "all: {min.insync.replicas: 3}, combined: {min.insync.replicas: 1}", Some("is hidden by")),
+        (&[COMBINED], "all: {min.insync.replicas: 1}, combined: {min.insync.replicas: 2}", None),
+        (&[COMBINED], "broker: {default.replication.factor: 2}", Some("reaches no node")),
+        (&[COMBINED], "broker: {default.replication.factor: 3}", None),
+        (&dedicated, "broker: {min.insync.replicas: 1}", None),
+        (
+            &dedicated,
+            "broker: {min.insync.replicas: 3}, controller: {min.insync.replicas: 2}",
+            Some("controllers store"),
+        ),
+        (&dedicated, "broker: {unclean.leader.election.enable: true}", Some("reaches no node")),
+        (&dedicated, "controller: {unclean.leader.election.enable: true}", None),
+    ] {
+        let refusal = commit(&settings(pools, ""), &settings(pools, properties)).await.err();
+        assert_eq!(refusal.is_some(), want.is_some(), "{properties}: {refusal:?}");
+        assert!(refusal.unwrap_or_default().contains(want.unwrap_or_default()), "{properties}");
+    }
+}
+
+#[tokio::test]
+async fn min_isr_of_the_brokers_needs_that_of_the_controllers() {
+    let one = [("KAFKA_MIN_INSYNC_REPLICAS", "1")];
+    for (of_controllers, is_admitted) in [(&[][..], false), (&one, true)] {
+        let objects = running(&[CONTROLLERS, BROKERS], &[&set("events", of_controllers)]);
+        let result = update_beside(&objects, "statefulsets", &set("more", &[]), &set("more", &one)).await;
+        assert_eq!(result.is_ok(), is_admitted, "{result:?}");
+    }
+}
+
+#[tokio::test]
+async fn new_role_wakes_no_line() {
+    let day = "combined: {log.retention.hours: 24}";
+    let one_broker = BROKERS.replace("replicas: 3", "replicas: 1");
+    let with_new_role = one_broker.replace("[broker]", "[broker, controller]");
+    let before = |properties| settings(&[CONTROLLERS, &one_broker], properties);
+    let after = |properties| settings(&[CONTROLLERS, &with_new_role], properties);
+
+    assert_refused(&before(day), &after(day), "remove `log.retention.hours: 24` from properties.combined").await;
+    commit(&before(day), &after("")).await.unwrap();
+    commit(&after(""), &after(day)).await.unwrap();
+}
+
+#[tokio::test]
+async fn pool_that_replaces_another_at_once_keeps_no_less() {
+    let old_pool = BROKERS.replace("more", "old").replace("1000", "2000");
+    let objects = running(&[CONTROLLERS, &old_pool], &[&set("old", &[("KAFKA_LOG_RETENTION_HOURS", "-1")])]);
+    let before = config_map(&settings(&[CONTROLLERS, &old_pool], ""));
+
+    let replaced = config_map(&settings(&[CONTROLLERS, BROKERS], ""));
+    let refusal = update_beside(&objects, "configmaps", &before, &replaced).await.unwrap_err();
+    assert!(refusal.contains("keep old in the settings until the new pool exists"), "{refusal}");
+
+    let added = config_map(&settings(&[CONTROLLERS, &old_pool, BROKERS], ""));
+    update_beside(&objects, "configmaps", &before, &added).await.unwrap();
+}
+
+#[tokio::test]
+async fn stateful_set_with_disks_is_no_new_pool() {
+    let objects = running(&[COMBINED, BROKERS], &[&set("events", &[("KAFKA_LOG_RETENTION_HOURS", "-1")])]);
+    let again = set("more", &[("KAFKA_LOG_RETENTION_DAYS", "9")]);
+    let refusal = update_beside(&objects, "statefulsets", &Value::Null, &again).await.unwrap_err();
+    assert!(refusal.contains("KAFKA_LOG_RETENTION_DAYS") && refusal.contains("new pool more"), "{refusal}");
+
+    let claim = json!({"metadata": {"name": "data-more-1"}});
+    objects.put("/api/v1/namespaces/prod/persistentvolumeclaims/data-more-1", claim);
+    update_beside(&objects, "statefulsets", &Value::Null, &again).await.unwrap();
+}
+
+#[test]
+fn node_with_a_dead_line_restarts_and_doctor_fails() {
+    let cluster = initialized(single_node());
+    let critical = || {
+        let findings = text(&cluster.run(&["doctor"], &[POD_VARIABLE]).stdout);
+        findings.lines().any(|line| line.starts_with("critical") && line.contains("PropertiesUnused"))
+    };
+    fs::create_dir(cluster.path("properties")).unwrap();
+    fs::write(cluster.path("properties/all.properties"), "log.retention.hours=168\nlog.retention.minutes=5").unwrap();
+    assert!(!critical());
+
+    fs::write(cluster.path("properties/broker.properties"), "log.retention.bytes=5000000").unwrap();
+    let output = cluster.init(&[POD_VARIABLE]);
+    assert_exit(&output, 0, &[]);
+    assert!(text(&output.stdout).contains("broker.properties) reaches no node"), "{}", text(&output.stdout));
+    assert!(!fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap().contains("5000000"));
+    assert!(critical());
+
+    // For the plugin's `doctor`.
+    let _sidecar = start_sidecar(&cluster, &[]);
+    status_with(&cluster, "broker.properties) reaches no node");
+}
