@@ -78,7 +78,7 @@ mod tests {
         }
         assert_eq!(identity.initial_controllers.len(), 3);
         let formed = cluster(2, "").with_identity(ClusterIdentity::of_formed_cluster(identity.cluster_id)).unwrap();
-        assert_eq!((formed.quorum, formed.is_formed()), (QuorumVoters::Dynamic(BTreeMap::new()), true));
+        assert_eq!((formed.is_formed(), formed.quorum), (true, QuorumVoters::Dynamic(BTreeMap::new())));
     }
 
     #[test]
