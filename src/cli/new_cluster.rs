@@ -236,7 +236,9 @@ fn convert(args: &NewClusterArgs, file: &Path) -> Result<String, CommandError> {
         dynamic_voters: is_dynamic.then(|| conversion.controller_ids.clone()),
         pools: &conversion.settings,
     };
-    let (text, _) = settings(args, &outline, Some(NewClusterSource::Signer))?;
+    // Invalid settings may be only a consequence of an earlier cause.
+    let with_cause = |error| conversion.refusal.clone().map_or(error, CommandError::from);
+    let (text, _) = settings(args, &outline, Some(NewClusterSource::Signer)).map_err(with_cause)?;
 
     let config_map = cluster_manifests::config_map(&conversion.settings_name, conversion.namespace.as_deref(), &text);
     let (manifests, notes) = conversion.finish(config_map)?;

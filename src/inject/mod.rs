@@ -53,6 +53,7 @@ pub use manifests::{
 };
 pub use next_pod::next_pod;
 pub use plan::{ControllingOwner, InjectionPlan, PlanResult, manage};
+pub(crate) use pod_user::root_refusal;
 pub use reinjection::Reinjection;
 pub(crate) use replicas::{claim_retention, first_ordinal, node_count};
 pub use server_options::DNS_CACHE_OPTION;

@@ -53,6 +53,12 @@ impl PodUser {
     }
 }
 
+/// The refusal of a pod whose Kafka runs as root.
+pub(crate) fn root_refusal(pod: &Value) -> Option<InjectionRefusal> {
+    let kafka = KafkaContainer::find(pod).ok()?;
+    PodUser::of(&kafka).err().filter(|_| declared_id(&kafka, "runAsUser") == Some(0))
+}
+
 /// A warning if a manifest has ids although the platform assigns them. An earlier injection may have written them.
 pub(crate) fn assigned_ids_warning(kafka: &KafkaContainer<'_>) -> Option<String> {
     let key = ["runAsUser", "runAsGroup", "fsGroup"].into_iter().find(|key| declared_id(kafka, key).is_some())?;

@@ -20,9 +20,9 @@ const ENV: &str = "        env:\n";
 const MOUNTS: &str = "        volumeMounts:\n";
 const CONTAINERS: &str = "      containers:\n";
 
-struct Converted {
-    text: String,
-    notes: String,
+pub(crate) struct Converted {
+    pub text: String,
+    pub notes: String,
 }
 
 impl Converted {
@@ -32,7 +32,7 @@ impl Converted {
         found.unwrap_or_else(|| panic!("no {kind} {name} in\n{}", self.text))
     }
 
-    fn settings(&self) -> Value {
+    pub(crate) fn settings(&self) -> Value {
         let config_map = self.object("ConfigMap", "orders-kraftlet");
         yaml::ManifestFormat::Yaml.value_of(config_map["data"]["cluster.yaml"].as_str().unwrap()).unwrap()
     }
@@ -41,7 +41,7 @@ impl Converted {
         self.object("StatefulSet", "orders")["spec"]["template"].take()
     }
 
-    fn kafka(&self) -> Value {
+    pub(crate) fn kafka(&self) -> Value {
         self.pod()["spec"]["containers"][1].take()
     }
 
@@ -51,14 +51,14 @@ impl Converted {
     }
 }
 
-fn run(manifests: &str, flags: &[&str]) -> Output {
+pub(crate) fn run(manifests: &str, flags: &[&str]) -> Output {
     let folder = LocalCluster::new(&[]);
     fs::write(folder.path("in.yaml"), manifests).unwrap();
     folder.run(&[&["new-cluster", "--from", "in.yaml"], flags].concat(), &[])
 }
 
 #[track_caller]
-fn convert(manifests: &str, flags: &[&str]) -> Converted {
+pub(crate) fn convert(manifests: &str, flags: &[&str]) -> Converted {
     let output = run(manifests, flags);
     assert_exit(&output, 0, &[]);
     Converted { text: text(&output.stdout), notes: text(&output.stderr) }
@@ -73,7 +73,7 @@ fn with_script(line: &str) -> (&'static str, String) {
 }
 
 /// Kafka's container runs only this script, has the files at `/in`, and has no variable for the retention.
-fn with_files(script: &str, files: &[(&str, &str)]) -> String {
+pub(crate) fn with_files(script: &str, files: &[(&str, &str)]) -> String {
     let (before, rest) = FORMER.split_once("        - |\n").unwrap();
     let after = rest.split_once(SCRIPT).unwrap().1;
     let data = Value::from_iter(files.iter().copied());
@@ -91,7 +91,7 @@ fn with_secret(manifests: &str, name: &str) -> String {
     replaced(&replaced(manifests, "      volumes:\n", &volumes), MOUNTS, &mounts)
 }
 
-fn with_variable(manifests: &str, name: &str, value: &str) -> String {
+pub(crate) fn with_variable(manifests: &str, name: &str, value: &str) -> String {
     replaced(manifests, ENV, &format!("{ENV}        - {{name: {name}, value: '{value}'}}\n"))
 }
 
@@ -135,7 +135,7 @@ fn only_what_kraftlet_replaces_is_removed() {
         "removed command, readinessProbe, the variables CLUSTER_ID, KAFKA_LISTENERS,",
         "its listeners (CONTROLLER, OUTSIDE, PLAINTEXT) are lost",
         "so is super.users",
-        "its start script is not carried over",
+        "note: StatefulSet orders: kraftlet replaces its start script",
         "the container exporter uses a former listener, so the pods may never be ready; move it to a Deployment",
         "Service orders: its port 9094 of the pods has no listener",
         "need a certificate",
@@ -171,7 +171,8 @@ fn log_directory_is_the_former_one_or_inside_it() {
     check(&bitnami, &["/bitnami/kafka/data"], false);
 
     let (place, literal) = with_script("export KAFKA_LOG_DIRS=\"/var/lib/kafka/data/kraft\"");
-    check(&[(place, &literal)], &["/var/lib/kafka/data/kraft"], false);
+    check(&[(place, &literal), (LOG_DIRS, "")], &["/var/lib/kafka/data/kraft"], false);
+    check(&[(place, &literal)], &["/var/lib/kafka/data/log"], true);
     let (place, computed) = with_script("export KAFKA_LOG_DIRS=/var/lib/kafka/data/$HOSTNAME");
     check(&[(place, &computed)], &["/var/lib/kafka/data/log"], true);
 }
@@ -194,22 +195,54 @@ fn what_cannot_work_is_refused_with_the_next_step() {
 }
 
 #[test]
-fn roles_release_and_image_are_never_guessed() {
+fn roles_and_release_are_never_guessed() {
     let (place, by_ordinal) = with_script("[ $number -lt 3 ] || export KAFKA_PROCESS_ROLES=broker");
     let roles = ["--roles", "orders=broker,controller"];
     let cases: [(String, [&str; 2]); 4] = [
         (changed(&[(ROLES, "")]), roles),
         (changed(&[(place, &by_ordinal)]), roles),
         (changed(&[(IMAGE, "apache/kafka:latest")]), ["--kafka-version", "4.1.2"]),
-        (changed(&[(IMAGE, "example.com/ours:3.9.1")]), ["--image-profile", "apache"]),
+        (changed(&[(IMAGE, "example.com/ours:stable")]), ["--kafka-version", "4.1.2"]),
     ];
     for (manifests, flags) in cases {
         assert_exit(&run(&manifests, &[]), 64, &[flags[0]]);
         convert(&manifests, &flags);
     }
+}
 
-    let copied = changed(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")]);
-    assert_eq!(convert(&copied, &[]).pod()["metadata"]["annotations"]["kraftlet.dev/image-profile"], "bitnami");
+#[test]
+fn copied_image_needs_no_flag() {
+    let check = |replacements: &[(&str, &str)], profile: &str, release: &str, warnings: usize| {
+        let converted = convert(&changed(replacements), &[]);
+        assert_eq!(converted.pod()["metadata"]["annotations"]["kraftlet.dev/image-profile"], profile);
+        converted.assert_notes(&[&format!("the new cluster orders has Kafka {release}")]);
+        assert_eq!(converted.notes.matches("the image \"").count(), warnings, "{}", converted.notes);
+    };
+    check(&[(IMAGE, "example.com/ours:3.9.1")], "apache", "3.9.1", 1);
+    check(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")], "bitnami", "3.9.1", 1);
+    check(&[(IMAGE, "example.com:5000/cp-kafka:7.8.1")], "confluent", "3.8", 0);
+    check(&[(IMAGE, "example.com/a/cp-server:8.0.0")], "confluent", "4.0", 0);
+}
+
+#[test]
+fn unrecognised_stateful_set_is_listed_and_can_be_named() {
+    let container = json!({"name": "node", "image": "example.com/node:3.9.1", "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
+    let pod = json!({"metadata": {"labels": {"app": "orders"}}, "spec": {"containers": [container]}});
+    let spec = json!({"template": pod, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
+    let former = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "orders"}, "spec": spec})
+        .to_string();
+
+    assert_refused(&former, &["the manifests have orders", "--roles NAME=broker,controller"]);
+    convert(&former, &["--roles", "orders=broker,controller"]);
+}
+
+#[test]
+fn all_refusals_come_in_one_round() {
+    let former = with_files("dev && echo log.retention.minutes=5 >> f", &[]);
+    let former = replaced(&former, CONTAINERS, &format!("      securityContext: {{runAsUser: 0}}\n{CONTAINERS}"));
+    assert_refused(&former, &["KAFKA_LOG_RETENTION_MINUTES", "runs as root"]);
+    let unknown = former.replace(ROLES, "").replace(IMAGE, "apache/kafka:latest");
+    assert_refused(&unknown, &["KAFKA_LOG_RETENTION_MINUTES", "runs as root", "--roles", "--kafka-version"]);
 }
 
 #[test]
@@ -275,7 +308,112 @@ fn only_init_containers_that_format_are_removed() {
     check("exec /in/setup", true);
     check("cp /agent.jar /shared", false);
     check("cp /in/format.sh /shared", false);
-    check("kafka-storage.sh random-uuid; echo format", false);
+    check("kafka-storage.sh random-uuid; echo format; notify", false);
+}
+
+#[test]
+fn init_container_that_deletes_on_the_disk_is_refused() {
+    let former = |command: &str| {
+        let mounts = json!([{"name": "data", "mountPath": "/disk"}]);
+        let container =
+            json!({"name": "first", "image": "a", "command": ["sh", "-c", command], "volumeMounts": mounts});
+        changed(&[(CONTAINERS, &format!("      initContainers: [{container}]\n{CONTAINERS}"))])
+    };
+    for command in [
+        "grep -qs cluster.id=a /disk/log/meta.properties || rm -rf /disk/log",
+        "rm -rf /disk/lost+found /disk/*",
+        "cd /disk && /bin/rm -f meta.properties",
+        "rm -rf \"$DATA\"/*",
+        "find /disk -mindepth 1 ! -name lost+found -delete",
+        "find /disk -name meta.properties -exec rm {} +",
+        "ls -d /disk/* | xargs rm -r",
+        "su kafka -c 'rm -r /disk/log'",
+    ] {
+        assert_refused(&former(command), &["the init container first may delete files on Kafka's disk"]);
+    }
+    for command in [
+        "chown -R 1000:1000 /disk; mkdir -p /disk/log && chmod 700 /disk/log",
+        "D=/disk; rm -rf $D/lost+found/ /tmp/a /disks; echo rm /disk",
+        "find /disk -name lost+found -exec rm -r {} +; find /certs -name 'xx*' -delete",
+    ] {
+        let converted = convert(&former(command), &[]);
+        assert_eq!(converted.pod()["spec"]["initContainers"][0]["name"], "first");
+        assert!(!converted.notes.contains("container first"), "{}", converted.notes);
+    }
+}
+
+#[test]
+fn removed_script_has_a_warning_only_for_what_is_lost() {
+    let check = |script: &str, want: Option<&str>| {
+        let former = with_files(&format!("{script}\nexec /etc/kafka/docker/run"), &[]);
+        let notes = convert(&with_variable(&former, "KAFKA_OPTS", "-Da=/tmp/jaas.conf"), &[]).notes;
+        let lost = notes.lines().find_map(|line| line.split_once("exports and files: "));
+        assert_eq!(lost.map(|(_, list)| list), want, "{script}");
+    };
+    check("set -euo pipefail; export N=${HOSTNAME##*-}; export KAFKA_NODE_ID=$N", None);
+    check("say() { echo $1; }\nfor i in 1 2; do say $i; done\ncase $A in\nprod) sleep 1;; esac", None);
+    check("kafka-storage.sh format -t a; cp /a/server.properties /tmp", None);
+    check("wget -O /tmp/a.jar $URL; cp /a.jar /opt/kafka/libs", Some("cp, wget"));
+    check(
+        "(sleep 9; /opt/kafka/bin/kafka-topics.sh --create --config min.insync.replicas=9) &",
+        Some("kafka-topics.sh"),
+    );
+    check(
+        "export KEEP=96 KAFKA_HEAP_OPTS=-Xmx1g; echo a > /tmp/jaas.conf",
+        Some("/tmp/jaas.conf, KAFKA_HEAP_OPTS, KEEP"),
+    );
+}
+
+#[test]
+fn variables_that_only_served_the_script_go_with_it() {
+    let script = "echo \"min.insync.replicas=$KAFKA_MIN_ISR\nlog.cleanup.policy=${POLICY:-delete}\" > f; kafka-server-start.sh f";
+    let former = with_variable(&with_variable(&with_files(script, &[]), "KAFKA_MIN_ISR", "2"), "POLICY", "");
+
+    let converted = convert(&former, &[]);
+
+    assert_eq!(
+        converted.settings()["properties"]["all"],
+        json!({"log.cleanup.policy": "delete", "min.insync.replicas": "2"})
+    );
+    assert!(!converted.kafka().to_string().contains("KAFKA_MIN_ISR"));
+}
+
+#[test]
+fn taken_port_is_reported_by_the_conversion_and_the_check() {
+    let check = |former: &str, want: &str| {
+        let converted = convert(former, &[]);
+        converted.assert_notes(&[want]);
+        let folder = LocalCluster::new(&[]);
+        fs::write(folder.path("out.yaml"), &converted.text).unwrap();
+        assert_exit(&folder.run(&["inject", "--check", "-f", "out.yaml"], &[]), 0, &[want]);
+    };
+    let agent = with_variable(FORMER, "KAFKA_OPTS", "-Da=9092 -javaagent:/a.jar=0.0.0.0:9091:/a.yaml");
+    check(&agent, "the variable KAFKA_OPTS uses port 9091, which the listener INTERNAL needs");
+    assert!(!convert(&agent, &[]).notes.contains("uses port 9092"));
+    check(&with_variable(FORMER, "JMX_PORT", "9640"), "JMX_PORT uses port 9640, which kraftlet's agent needs");
+    let exporter = changed(&[("readinessProbe: {tcpSocket: {port: 9308}}", "ports: [{containerPort: 9641}]")]);
+    check(&exporter, "the container exporter uses port 9641");
+}
+
+#[test]
+fn new_cluster_tolerates_what_the_former_one_did() {
+    let in_sync = |former: &str| convert(former, &[]).settings()["properties"]["all"]["min.insync.replicas"].take();
+    for name in ["KAFKA_DEFAULT_REPLICATION_FACTOR", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"] {
+        assert_eq!(in_sync(&with_variable(FORMER, name, "2")), "1");
+        assert_eq!(in_sync(&with_variable(FORMER, name, "3")), Value::Null);
+        assert_eq!(
+            in_sync(&with_variable(&with_variable(FORMER, name, "2"), "KAFKA_MIN_INSYNC_REPLICAS", "2")),
+            Value::Null
+        );
+    }
+    convert(FORMER, &[]).assert_notes(&["it gets default.replication.factor=3 and min.insync.replicas=2, where"]);
+
+    let controllers = FORMER.rsplit_once("---\n").unwrap().1.replace("orders", "meta").replace(",broker", "");
+    let brokers = with_variable(&changed(&[("controller,broker", "broker")]), "KAFKA_MIN_INSYNC_REPLICAS", "1");
+    let brokers = with_variable(&brokers, "KAFKA_DEFAULT_REPLICATION_FACTOR", "2");
+    let converted = convert(&format!("{brokers}---\n{controllers}"), &[]);
+    let want = json!({"default.replication.factor": "2", "min.insync.replicas": "1", "num.partitions": "6"});
+    assert_eq!(converted.settings()["properties"]["controller"], want);
 }
 
 #[test]
@@ -322,10 +460,10 @@ fn what_a_script_fills_in_is_named() {
 
     let converted = convert(&format!("{former}---\n{secret}\n"), &[]);
 
-    assert_eq!(converted.settings()["properties"], json!({"all": {"num.network.threads": "2"}}));
+    assert_eq!(converted.settings()["properties"], json!({"all": {"num.io.threads": "8", "num.network.threads": "2"}}));
     let copy = converted.object("Secret", "orders-kraftlet-properties");
     assert_eq!(copy["stringData"], json!({"all.properties": "log.retention.ms=-1\n"}));
-    converted.assert_notes(&["template: KAFKA_OPTS, broker.rack, num.io.threads;", "start script is not carried over"]);
+    converted.assert_notes(&["template: broker.rack;", "exports and files: KAFKA_OPTS"]);
     assert!(!converted.notes.contains("hunter") && !converted.notes.contains("Secret stores"), "{}", converted.notes);
 }
 
@@ -347,6 +485,8 @@ fn literal_properties_of_scripts_arrive() {
         "set -a; KAFKA_LOG_RETENTION_HOURS=-1",
         "KAFKA_LOG_RETENTION_HOURS=-1 exec /etc/kafka/docker/run",
         "sed -i 's|^log.retention.hours=.*|log.retention.hours=-1|' /opt/kafka/config/server.properties",
+        "prod && echo log.retention.hours=${HOURS:--1} >> f",
+        "sed -i '/^log.retention.hours=/d' f; echo log.retention.hours=-1 >> f",
         "if a; then echo log.retention.hours=-1 > f; else echo log.retention.hours=-1 > g; fi",
     ] {
         check(script, &[]);
@@ -358,31 +498,94 @@ fn literal_properties_of_scripts_arrive() {
     check("envsubst < /in/node.tmpl > f", &[template, unused]);
     check("cat /in/admin.properties >> f", &[("admin.properties", "log.retention.hours=-1\n")]);
     let file = ("server.properties", "log.retention.hours=1\n");
-    check("cp /in/server.properties f; echo log.retention.hours=-1 >> f", &[file]);
     check("kafka-server-start.sh /in/server.properties --override log.retention.hours=-1", &[file]);
 }
 
 #[test]
-fn variables_have_their_place_in_the_order_of_precedence() {
+fn variable_wins_over_scripts_and_files() {
     let former = |script: &str| with_variable(&with_files(script, &[]), "KAFKA_LOG_RETENTION_HOURS", "24");
-    let check = |script: &str, is_variable: bool| {
+    for script in [
+        "kafka-server-start.sh f --override log.retention.hours=1",
+        "dev && echo log.retention.minutes=5 >> f; kafka-server-start.sh f",
+        "export KAFKA_LOG_RETENTION_HOURS=$(cat /hours); /etc/kafka/docker/run",
+        "echo log.retention.hours=-1 > f; /etc/kafka/docker/run",
+        "echo log.retention.hours=${KAFKA_LOG_RETENTION_HOURS:-1} > f; kafka-server-start.sh f",
+    ] {
         let converted = convert(&former(script), &[]);
-        let want = if is_variable { Value::Null } else { json!("-1") };
-        assert_eq!(converted.settings()["properties"]["all"]["log.retention.hours"], want, "{script}");
-        assert_eq!(converted.kafka().to_string().contains("RETENTION"), is_variable, "{script}");
-    };
-    check("kafka-server-start.sh f --override log.retention.hours=-1", false);
-    check("KAFKA_LOG_RETENTION_HOURS=-1; /etc/kafka/docker/run", false);
-    check("echo log.retention.hours=-1 > f; /etc/kafka/docker/run", true);
-    check("echo log.retention.hours=${KAFKA_LOG_RETENTION_HOURS:-1} > f; kafka-server-start.sh f", true);
-
-    // Without the entry point, Kafka may never have had the variable's value.
-    for script in ["kafka-server-start.sh f", "unset KAFKA_LOG_RETENTION_HOURS"] {
-        convert(&former(script), &[]).assert_notes(&["log.retention.hours apply, but a script or file may have"]);
+        assert_eq!(converted.settings()["properties"], Value::Null, "{script}");
+        assert!(converted.kafka().to_string().contains("RETENTION"), "{script}");
     }
-    let direct = former("echo log.retention.hours=-1 > f; kafka-server-start.sh f");
-    assert_refused(&direct, &["log.retention.hours has another value in a script or file"]);
-    convert(&replaced(&direct, "'24'", "'-1'"), &[]);
+
+    // The former Kafka has probably kept its records for ever.
+    for script in [
+        "kafka-server-start.sh f --override log.retention.hours=-1",
+        "KAFKA_LOG_RETENTION_HOURS=-1; /etc/kafka/docker/run",
+        "echo log.retention.hours=-1 > f; kafka-server-start.sh f",
+    ] {
+        assert_refused(&former(script), &["KAFKA_LOG_RETENTION_HOURS is less safe than \"log.retention.hours=-1\""]);
+        convert(&replaced(&former(script), "'24'", "'-1'"), &[]);
+    }
+}
+
+#[test]
+fn value_of_a_script_is_taken_only_if_it_is_safe_either_way() {
+    let check = |line: &str, is_safe: bool| {
+        let former =
+            with_files(&format!("dev && echo '{line}' >> f; kafka-server-start.sh f"), &[]).replace(LOG_DIRS, "");
+        let (key, value) = line.split_once('=').unwrap();
+        if is_safe {
+            assert_eq!(convert(&former, &[]).settings()["properties"]["all"][key], value);
+        } else {
+            assert_refused(&former, &[line, &format!("KAFKA_{}", key.to_uppercase().replace('.', "_"))]);
+        }
+    };
+    for (key, safe, not_safe) in [
+        ("log.retention.hours", "168", "167"),
+        ("log.retention.minutes", "10080", "5"),
+        ("log.retention.bytes", "-1", "1000000000000"),
+        ("offsets.retention.minutes", "20160", "1440"),
+        ("log.cleanup.policy", "delete", "compact"),
+        ("default.replication.factor", "3", "4"),
+        ("min.insync.replicas", "2", "4"),
+        ("offsets.topic.replication.factor", "3", "1"),
+        ("transaction.state.log.min.isr", "2", "1"),
+        ("unclean.leader.election.enable", "false", "true"),
+        ("allow.everyone.if.no.acl.found", "false", "true"),
+        ("log.flush.interval.messages", "1", "many"),
+    ] {
+        check(&format!("{key}={safe}"), true);
+        check(&format!("{key}={not_safe}"), false);
+    }
+    check("log.dirs=/tmp/logs", false);
+
+    let single = with_files("echo offsets.topic.replication.factor=1 >> f", &[]).replace("replicas: 3", "replicas: 1");
+    convert(&single, &[]);
+}
+
+#[test]
+fn what_kafka_has_certainly_read_may_keep_less() {
+    let hours = |former: &str| convert(former, &[]).settings()["properties"]["all"]["log.retention.hours"].take();
+    let file = [("server.properties", "log.retention.hours=1\n")];
+    assert_eq!(hours(&with_files("exec kafka-server-start.sh /in/server.properties", &file)), "1");
+    assert_eq!(
+        hours(&with_files("/etc/kafka/docker/run", &file).replace("Path: /in", "Path: /mnt/shared/config")),
+        "1"
+    );
+
+    let arguments = "- kafka-server-start.sh\n        - f\n        - --override\n        - log.retention.hours=2\n";
+    let script = "- sh\n        - -ec\n        - \"true\"\n";
+    assert_eq!(hours(&replaced(&with_files("true", &file), script, arguments)), "2");
+}
+
+#[test]
+fn line_that_a_smaller_unit_hides_is_left_out() {
+    let file = [("server.properties", "log.retention.hours=720\nlog.retention.ms=1000\n")];
+    let of_file = convert(&with_files("kafka-server-start.sh /in/server.properties", &file), &[]);
+    assert_eq!(of_file.settings()["properties"]["all"], json!({"log.retention.ms": "1000"}));
+
+    let of_variable = convert(&with_variable(FORMER, "KAFKA_LOG_RETENTION_MS", "1000"), &[]);
+    assert!(!of_variable.kafka().to_string().contains("RETENTION_HOURS"));
+    of_variable.assert_notes(&["log.retention.hours is left out"]);
 }
 
 #[test]
@@ -390,9 +593,9 @@ fn critical_key_that_is_unknown_needs_a_variable() {
     let check = |script: &str, files: &[(&str, &str)], key: &str, value: &str| {
         let former = with_files(script, files).replace(LOG_DIRS, "");
         let variable = format!("KAFKA_{}", key.to_uppercase().replace('.', "_"));
-        assert_refused(&former, &[&format!("StatefulSet orders: {key} is set in a way"), &variable]);
+        assert_refused(&former, &["StatefulSet orders: a script or file that may not apply has", key, &variable]);
         convert(&with_variable(&former, &variable, value), &[])
-            .assert_notes(&[&format!("the variables for {key} apply")]);
+            .assert_notes(&[&format!("check {key}: a script or file")]);
     };
     for script in [
         "kafka-server-start.sh f --override log.retention.ms=$((DAYS * 86400000))",
@@ -406,7 +609,7 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         "set_property log.retention.ms -1",
         "printf '%s=%s\\n' log.retention.ms -1 >> f",
         "sed -i 's/^log.retention.ms=.*/log.retention.ms=1000/' f",
-        "sed -i '/log\\.retention\\.ms/d' f",
+        "dev && MS=700000000; echo log.retention.ms=${MS:-800000000} >> f",
     ] {
         check(script, &[], "log.retention.ms", "-1");
     }
@@ -421,11 +624,12 @@ fn critical_key_that_is_unknown_needs_a_variable() {
     ];
     check("cp /in/$ID.properties f", &of_pods, "log.cleanup.policy", "compact");
 
-    let in_variable = with_variable(&with_files("echo $LINES > f", &[]), "LINES", "log.retention.ms=-1 node.id=$(ID)");
+    let in_variable =
+        with_variable(&with_files("echo $LINES > f", &[]), "LINES", "log.retention.ms=1000 node.id=$(ID)");
     assert_refused(&in_variable, &["KAFKA_LOG_RETENTION_MS"]);
 
     let own_image = changed(&[(IMAGE, "example.com/ours:3.9.1"), ("KAFKA_PROCESS", "KAFKA_CFG_PROCESS")]);
-    let former = with_variable(&own_image, "DEFAULT_REPLICATION_FACTOR", "2");
+    let former = with_variable(&own_image, "DEFAULT_REPLICATION_FACTOR", "4");
     assert_refused(&former, &["KAFKA_CFG_DEFAULT_REPLICATION_FACTOR"]);
 }
 
@@ -470,28 +674,30 @@ fn missing_object_that_kafka_may_read_is_refused() {
 }
 
 #[test]
-fn variable_that_a_loop_may_turn_into_a_retention_is_refused() {
+fn variable_that_a_loop_may_turn_into_a_retention_counts() {
     for name in ["KAFKA_CFG_LOG_RETENTION_HOURS", "NODE_LOG_RETENTION_HOURS", "RETENTION_HOURS"] {
         for script in ["env | to-properties > f", "for name in ${!NODE_@}; do add $name; done"] {
-            let former = with_variable(&with_files(script, &[]), name, "-1");
-            assert_refused(&former, &["log.retention.hours is set in a way", "KAFKA_LOG_RETENTION_HOURS"]);
-            // Apache's image ignores Bitnami's name, so a new cluster refuses it.
-            let others = if name.contains("CFG") { with_files(script, &[]) } else { former };
-            convert(&with_variable(&others, "KAFKA_LOG_RETENTION_HOURS", "-1"), &[]);
+            let former = |hours| with_variable(&with_files(script, &[]), name, hours);
+            assert_eq!(convert(&former("-1"), &[]).settings()["properties"]["all"]["log.retention.hours"], "-1");
+            assert_refused(&former("1"), &["log.retention.hours=1", "KAFKA_LOG_RETENTION_HOURS"]);
+            convert(&with_variable(&former("1"), "KAFKA_LOG_RETENTION_HOURS", "1"), &[]);
         }
     }
 
     let without_loop = |name| with_variable(&with_files("/etc/kafka/docker/run", &[]), name, "-1");
     convert(&without_loop("NODE_LOG_RETENTION_HOURS"), &[]);
     convert(&without_loop("RETENTION_HOURS"), &[]);
-    assert_refused(&without_loop("KAFKA_CFG_LOG_RETENTION_HOURS"), &["ignores this key"]);
+    assert_refused(
+        &without_loop("KAFKA_CFG_LOG_RETENTION_HOURS"),
+        &["prefix of Bitnami's image", "rename it to KAFKA_LOG_RETENTION_HOURS"],
+    );
 }
 
 #[test]
-fn retention_that_kafka_has_not_read_is_refused() {
+fn retention_that_kafka_may_not_have_read_is_refused() {
     let check = |script: &str, files: &[(&str, &str)]| {
         let former = with_files(script, files);
-        assert_refused(&former, &["log.retention.hours is set in a way"]);
+        assert_refused(&former, &["may not apply has \"log.retention.hours=1\""]);
         let stated = convert(&with_variable(&former, "KAFKA_LOG_RETENTION_HOURS", "720"), &[]);
         assert!(!stated.settings().to_string().contains("retention"), "{}", stated.text);
     };
@@ -504,13 +710,9 @@ fn retention_that_kafka_has_not_read_is_refused() {
     let file = [("server.properties", "log.retention.hours=1\n")];
     check("/etc/kafka/docker/run", &file);
     check(&format!("{start} /opt/kafka/config/server.properties"), &file);
-
-    for rest in
-        ["kafka-server-start.sh ./config/server.properties", "cp config/server.properties f; kafka-server-start.sh f"]
-    {
-        let converted = convert(&with_files(&format!("{append}; {rest}"), &[]), &[]);
-        assert!(converted.settings().to_string().contains("log.retention.hours"), "{rest}");
-    }
+    check("cp /in/* /tmp; /etc/kafka/docker/run", &file);
+    check(&format!("prod && exec /own/start; exec {start} /in/server.properties"), &file);
+    check(&format!("export KAFKA_LOG_RETENTION_HOURS=1; {start} f"), &[]);
 }
 
 #[test]
@@ -519,7 +721,22 @@ fn variable_that_had_no_effect_does_not_shorten_the_retention() {
         "kafka-server-start.sh /in/server.properties",
         &[("server.properties", "log.retention.hours=720\n")],
     );
-    assert_refused(&with_variable(&of_file, "KAFKA_LOG_RETENTION_MS", "1000"), &["would hide log.retention.hours"]);
+    assert_refused(
+        &with_variable(&of_file, "KAFKA_LOG_RETENTION_MS", "1000"),
+        &["less safe than \"log.retention.hours=720"],
+    );
+
+    for script in ["kafka-server-start.sh f", "unset KAFKA_LOG_RETENTION_HOURS; /etc/kafka/docker/run"] {
+        let former = |hours| with_variable(&with_files(script, &[]), "KAFKA_LOG_RETENTION_HOURS", hours);
+        assert_refused(
+            &former("1"),
+            &["remove it, convert, and add \"log.retention.hours=1\" to the setting properties"],
+        );
+        convert(&former("720"), &[]).assert_notes(&["log.retention.hours: a script or file"]);
+        convert(&with_files(script, &[]), &[]);
+    }
+    let own_image = with_files("/start", &[]).replace(IMAGE, "example.com/ours:3.9.1");
+    convert(&with_variable(&own_image, "KAFKA_LOG_RETENTION_HOURS", "1"), &[]);
 
     let bitnami = with_files("/opt/bitnami/scripts/kafka/run.sh", &[]).replace(IMAGE, "bitnami/kafka:3.9.0");
     assert_refused(
@@ -552,22 +769,13 @@ fn value_that_kafka_may_never_have_had_is_named() {
         let is_found = notes.lines().any(|line| line.starts_with("warning") && line.contains(warning));
         assert_eq!(is_found, is_wanted, "{notes}");
     };
-    let exported = |start: &str| with_files(&format!("export KAFKA_LOG_RETENTION_HOURS=1; {start}"), &[]);
-    check(&exported("kafka-server-start.sh f"), "log.retention.hours apply, but", true);
-    check(&exported("/etc/kafka/docker/run"), "log.retention.hours apply, but", false);
-
-    let file = [("server.properties", "log.retention.hours=1\n")];
+    let file = [("server.properties", "log.retention.hours=720\n")];
     check(&with_files("cp /in/* /tmp; /etc/kafka/docker/run", &file), "/in/server.properties apply, but", true);
     check(&with_files("kafka-server-start.sh /in/server.properties", &file), "/in/server.properties apply", false);
 
     let hidden = changed(&[("mountPath: /var/lib/kafka/data", "mountPath: /var/lib/kafka")]);
     check(&hidden, "its log directory /var/lib/kafka/data is on no persistent disk", true);
     check(FORMER, "is on no persistent disk", false);
-
-    convert(FORMER, &[]).assert_notes(&["it gets default.replication.factor=3 and min.insync.replicas=2, where"]);
-    let two_copies = with_variable(FORMER, "KAFKA_DEFAULT_REPLICATION_FACTOR", "2");
-    check(&two_copies, "it gets min.insync.replicas=2", true);
-    check(&with_variable(&two_copies, "KAFKA_MIN_INSYNC_REPLICAS", "1"), "it gets", false);
 }
 
 #[test]
@@ -653,9 +861,12 @@ fn users_of_former_listeners_are_named() {
     };
     let others = [of_pod("orders-0"), of_pod("other-0"), job("topics", "orders:9092"), job("tables", "db:5432")];
 
-    let converted = convert(&format!("{FORMER}{}", yaml::render_documents(&others)), &[]);
+    let former = with_variable(FORMER, "KAFKA_ACME_REPORTER_SERVERS", "localhost:9092");
+
+    let converted = convert(&format!("{former}{}", yaml::render_documents(&others)), &[]);
 
     converted.assert_notes(&[
+        "a former listener may still be in acme.reporter.servers;",
         "Service orders, orders-0: its port 9094",
         "Job topics: it uses a former listener; its pods need the annotation kraftlet.dev/client: orders-kraftlet",
     ]);
@@ -694,7 +905,10 @@ fn policy_is_added_only_for_ports_that_would_be_closed() {
     let beside = json!({"podSelector": pods, "ingress": [among_nodes, {"from": shop, "ports": [{"port": "outside"}]}]});
     assert_eq!(added(beside).unwrap()["ingress"], want);
 
-    let egress = json!([{"to": system, "ports": [{"port": 9643}]}, {"to": nodes, "ports": node_ports}]);
+    let dns = json!({"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53}]});
+    let with_dns = added(json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [dns]}));
+    assert_eq!(with_dns.unwrap()["egress"].as_array().unwrap().len(), 2);
+    let egress = json!([{"to": system, "ports": [{"port": 9643}]}, {"to": nodes, "ports": node_ports}, dns]);
     let want = json!({"podSelector": pods, "policyTypes": ["Egress"], "egress": egress});
     assert_eq!(added(json!({"podSelector": {}, "policyTypes": ["Egress"]})), Some(want));
 }

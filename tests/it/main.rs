@@ -99,6 +99,7 @@ mod attached_pods;
 mod adopt;
 #[cfg(test)]
 mod conversion;
+mod conversion_scripts;
 #[cfg(test)]
 mod first_format;
 #[cfg(test)]

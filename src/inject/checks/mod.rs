@@ -8,6 +8,7 @@ pub(super) mod config_map;
 pub(super) mod names;
 mod heap;
 mod pod_spec;
+mod ports;
 mod volumes;
 pub(super) mod properties;
 pub(super) mod stateful_set;

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::inject::checks::properties::ConfigMapLookup;
-use crate::inject::checks::{heap, names, pod_spec, properties, volumes};
+use crate::inject::checks::{heap, names, pod_spec, ports, properties, volumes};
 use crate::inject::plan;
 use crate::kubernetes::object_name;
 use crate::manifest::{InjectionRefusal, KafkaContainer};
@@ -23,6 +23,7 @@ pub(crate) fn warnings(
     warnings.extend(names::address_warnings(object_name(set), cluster));
     warnings.extend(heap::warning(&kafka));
     warnings.extend(pod_spec::probe_warning(&kafka, pool, cluster));
+    warnings.extend(ports::warnings(pod, &kafka, pool, cluster));
     warnings.extend(pod_spec::spreading_warning(pod));
     if let Some(replicas) = set.pointer("/spec/replicas").filter(|replicas| !replicas.is_u64()) {
         warnings

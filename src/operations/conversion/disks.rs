@@ -7,7 +7,6 @@ use serde_json::Value;
 use crate::cluster::ImageProfile;
 use crate::kubernetes::{list, object_name, text};
 use crate::operations::conversion::file_objects::volume_of;
-use crate::operations::conversion::properties::FormerProperties;
 
 pub(super) struct PodDisks<'a> {
     pub log_dirs: Vec<PathBuf>,
@@ -23,26 +22,30 @@ const LOG_FOLDER: &str = "log";
 
 impl<'a> PodDisks<'a> {
     /// `None` if the container has no persistent volume.
-    pub(super) fn find(
-        set: &Value,
-        container: &'a Value,
-        properties: &FormerProperties,
-        profile: ImageProfile,
-    ) -> Option<Self> {
+    pub(super) fn find(set: &Value, container: &'a Value, profile: ImageProfile) -> Option<Self> {
         let mounts = list(Some(container), "volumeMounts");
         let mut persistent = Vec::from_iter(mounts.iter().filter(|mount| persistence(set, mount).is_some()));
         persistent.sort_by_key(|mount| (persistence(set, mount), path_of(mount) == Path::new(profile.log_folder())));
         let mount_paths = mounts.iter().map(path_of).chain(profile.declared_volumes().iter().map(Path::new)).collect();
 
-        let mut disks = Self { log_dirs: Vec::new(), metadata_log_dir: None, persistent, mount_paths };
+        let log_dirs = vec![path_of(persistent.first()?).join(LOG_FOLDER)];
+        Some(Self { log_dirs, metadata_log_dir: None, persistent, mount_paths })
+    }
 
-        let former = properties.log_dirs.as_deref().unwrap_or(profile.default_log_dir());
-        disks.log_dirs = former.split(',').filter_map(|dir| disks.new_dir(dir)).collect();
-        if disks.log_dirs.is_empty() {
-            disks.log_dirs.push(path_of(disks.persistent.first()?).join(LOG_FOLDER));
+    /// Takes those of the former directories that are on a disk.
+    pub(super) fn keep_dirs(&mut self, log_dirs: &str, metadata_log_dir: Option<&str>) {
+        let kept = Vec::from_iter(log_dirs.split(',').filter_map(|dir| self.new_dir(dir)));
+        if !kept.is_empty() {
+            self.log_dirs = kept;
         }
-        disks.metadata_log_dir = properties.metadata_log_dir.as_ref().and_then(|dir| disks.new_dir(dir));
-        Some(disks)
+        self.metadata_log_dir = metadata_log_dir.and_then(|dir| self.new_dir(dir));
+    }
+
+    /// The paths at which another container of the pod mounts the disks with these directories.
+    pub(super) fn paths_in<'c>(&self, container: &'c Value) -> Vec<&'c Path> {
+        let disks = Vec::from_iter(self.dirs().filter_map(|dir| self.disk_of(dir)?.get("name")));
+        let mounts = list(Some(container), "volumeMounts").iter();
+        mounts.filter(|mount| mount.get("name").is_some_and(|name| disks.contains(&name))).map(path_of).collect()
     }
 
     /// The log directories, and then the directory of the metadata log.

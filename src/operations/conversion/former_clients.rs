@@ -1,10 +1,10 @@
-//! The containers and workloads of the file that may still use a former listener.
+//! The properties, containers and workloads of the file that may still use a former listener.
 
 use serde_json::Value;
 
 use crate::kubernetes::{CLIENT_ANNOTATION, annotation, list, text};
 use crate::operations::conversion::changes::{Concern, ManifestChanges};
-use crate::operations::conversion::file_objects::FileObjects;
+use crate::operations::conversion::file_objects::{FileObjects, NamedValue};
 use crate::operations::conversion::former_pool::FormerPool;
 
 /// Parts of the options and variables with which clients get their servers, in lower case.
@@ -18,6 +18,13 @@ pub(super) fn warn(changes: &mut ManifestChanges, all: &[&Value], pools: &[Forme
     );
 
     for pool in pools {
+        let is_client =
+            |one: &&NamedValue| one.value.iter().any(|value| value.contains(':') && names_listener(value, &ports));
+        let keys = Vec::from_iter(pool.properties.applied().filter(is_client).map(|one| one.name.as_str())).join(", ");
+        if !keys.is_empty() {
+            let advice = "give that client TLS and a certificate, or remove its properties";
+            changes.warn(Concern::Start, pool.set, format!("a former listener may still be in {keys}; {advice}"));
+        }
         for (_, container) in containers(pool.pod, "containers").filter(|(index, _)| *index != pool.container_index) {
             let name = text(container, "name").unwrap_or_default();
             let advice = format!("move it to a Deployment whose pods have {certificate}");
@@ -48,19 +55,18 @@ fn containers<'v>(pod: &'v Value, field: &str) -> impl Iterator<Item = (usize, &
     list(pod.get("spec"), field).iter().enumerate()
 }
 
-/// Whether the container, its variables or its files have one of the ports, alone or in an address, or an option for one.
+/// Whether the container, its variables or its files name a former listener.
 fn connects(objects: &FileObjects<'_>, pod: &Value, container: &Value, ports: &[u16]) -> bool {
     let command = list(Some(container), "command").iter().chain(list(Some(container), "args")).map(Value::to_string);
     let variables = objects.variables(container).into_values().flat_map(|one| [Some(one.name), one.value]).flatten();
     let files = objects.mounted_files(pod, container).into_iter().map(|file| file.text);
-    command.chain(variables).chain(files).any(|text| {
-        let mut numbers = text
-            .split(':')
-            .skip(1)
-            .filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next())
-            .chain([text.as_str()]);
-        let lower = text.to_lowercase();
-        numbers.any(|number| number.parse().is_ok_and(|port| ports.contains(&port)))
-            || CLIENT_OPTIONS.iter().any(|option| lower.contains(option))
-    })
+    command.chain(variables).chain(files).any(|text| names_listener(&text, ports))
+}
+
+/// Whether the text has one of the ports, alone or in an address, or an option for one.
+fn names_listener(text: &str, ports: &[u16]) -> bool {
+    let in_addresses = text.split(':').skip(1).filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
+    let lower = text.to_lowercase();
+    in_addresses.chain([text]).any(|number| number.parse().is_ok_and(|port| ports.contains(&port)))
+        || CLIENT_OPTIONS.iter().any(|option| lower.contains(option))
 }

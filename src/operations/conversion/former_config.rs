@@ -6,20 +6,23 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::cluster::ImageProfile;
-use crate::kafka;
 use crate::kubernetes::{list, text};
+use crate::operations::conversion::critical_keys::is_critical;
 use crate::operations::conversion::file_objects::{FileObjects, MountedFile, NamedValue};
-use crate::operations::conversion::scripts::{ContainerScripts, FileUse, is_literal};
+use crate::operations::conversion::script_values::is_literal;
+use crate::operations::conversion::scripts::{ContainerScripts, FileUse, is_entry_point, kafka_arguments};
+use crate::operations::conversion::shell::ShellCommand;
+use crate::operations::conversion::statements;
 use crate::operations::conversion::statements::{PropertyStatement, StatementSource};
-use crate::operations::conversion::{file_flow, statements};
+use crate::{cluster, kafka};
 
 pub(super) struct FormerConfig {
     /// The scripts of Kafka's container.
     pub scripts: ContainerScripts,
     pub init_scripts: Vec<ContainerScripts>,
-    /// The paths of the mounted files that Kafka reads.
+    /// The paths of the mounted files whose properties are taken.
     pub files: Vec<PathBuf>,
-    /// Those of them that no command is certain to read.
+    /// Those of them that no command names, and that the entry point does not read.
     pub guessed_files: Vec<PathBuf>,
     /// With increasing precedence.
     pub statements: Vec<PropertyStatement>,
@@ -30,21 +33,6 @@ pub(super) struct FormerConfig {
 /// Only a node of Kafka has these keys, and no client or tool.
 const NODE_KEYS: [&str; 6] =
     ["process.roles", "node.id", "broker.id", "controller.quorum.voters", "advertised.listeners", "zookeeper.connect"];
-
-/// Parts of the keys for retention, cleanup, replication, flushing, the log directories and the authorizer.
-const CRITICAL_PARTS: [&str; 11] = [
-    "retention",
-    "log.clean",
-    "remote.log.storage.system",
-    "replication.factor",
-    "min.insync",
-    "min.isr",
-    "unclean.leader",
-    "log.flush",
-    "log.dir",
-    "authorizer",
-    "allow.everyone",
-];
 
 /// The critical keys that Bitnami's image also reads without `CFG_` (libkafka.sh, kafka_create_alias_environment_variables).
 const BITNAMI_ALIASES: [&str; 9] = [
@@ -66,30 +54,22 @@ impl FormerConfig {
         let scripts = ContainerScripts::read(objects, pod, container, true);
         let all = Vec::from_iter(init_scripts.iter().chain([&scripts]));
 
-        let image = text(container, "image").and_then(ImageProfile::of_image);
-        let may_be_read = |file: &MountedFile, of_container: &ContainerScripts| {
-            !std::ptr::eq(of_container, &raw const scripts) || file_flow::may_be_read(file, &scripts, image)
-        };
+        let image = text(container, "image").and_then(known_profile);
         let FileStatements { mut statements, files, guessed_files, malformed: mut unreadable } =
-            read_files(&all, may_be_read);
-        if image == Some(ImageProfile::Bitnami) {
-            unreadable.extend(ignored_by_bitnami(&scripts));
-        }
+            read_files(&all, |file| is_read_for_certain(file, &scripts, image));
+        unreadable.extend(image.into_iter().flat_map(|image| ignored_variables(&scripts, image)));
         for one in &all {
             let absent = statements::inputs_of_kafka(one).into_iter().filter_map(|text| one.absent_variable(text));
             unreadable.extend(absent.map(|name| {
                 format!("the variable {name} may have Kafka's properties; add its ConfigMap or Secret to the file")
             }));
         }
-        let file_keys = Vec::from_iter(statements.iter().map(|line| line.property.name.clone()));
-        for one in &init_scripts {
-            statements.extend(statements::of_scripts(one, &file_keys, false));
-            statements.extend(possible_variables(one, |_| false));
-        }
-        statements.extend(statements::of_scripts(&scripts, &file_keys, true));
+        statements.extend(all.iter().flat_map(|one| statements::of_scripts(one)));
+        let of_init = init_scripts.iter().flat_map(|one| possible_variables(one, |_| false));
+        statements.extend(of_init.map(|one| PropertyStatement { variable: None, ..one }));
 
-        if statements.iter().all(|one| one.source > StatementSource::Edit) {
-            let unseen = file_flow::started_files(&scripts).filter(|file| is_on_disk(pod, container, file));
+        if statements.iter().all(|one| one.source == StatementSource::Mention || one.source > StatementSource::Edit) {
+            let unseen = scripts.started_files().filter(|file| is_on_disk(pod, container, file));
             unreadable.extend(unseen.map(|file| {
                 format!(
                     "Kafka's properties {file} are on a disk; mount a ConfigMap with them there, and add it to the file"
@@ -98,19 +78,28 @@ impl FormerConfig {
         }
 
         let placeholders = Vec::from_iter(all.iter().flat_map(|one| statements::placeholders(one)));
-        for line in statements.iter_mut().filter(|one| one.source == StatementSource::Line) {
+        let templates = [StatementSource::PossibleFile, StatementSource::Line];
+        for line in statements.iter_mut().filter(|one| templates.contains(&one.source)) {
             let text = format!("{}={}", line.property.name, line.property.value.as_deref().unwrap_or_default());
-            line.is_certain &= placeholders.iter().all(|placeholder| !text.contains(placeholder));
+            line.is_final &= placeholders.iter().all(|placeholder| !text.contains(placeholder));
         }
 
         statements.extend(scripts.variables.values().filter_map(|variable| of_variable(variable, &scripts)));
         if image.is_none() || scripts.lists_variables() {
-            let is_known =
-                |one: &NamedValue| statements::key_of_variable(&one.name).is_some_and(|key| is_critical(&key));
+            let is_known = |one: &NamedValue| {
+                statements::key_of_variable(&one.name).is_some_and(|key| statements::is_kafka_key(&key))
+            };
             statements.extend(possible_variables(&scripts, is_known));
         }
         statements.sort_by_key(|one| one.source);
         Self { scripts, init_scripts, files, guessed_files, statements, unreadable }
+    }
+
+    /// Bitnami's entry point reads no variables if it finds a mounted file (libkafka.sh, kafka_initialize).
+    pub(super) fn may_ignore_variables(&self, profile: ImageProfile) -> bool {
+        let is_mounted = |folder| self.files.iter().any(|file| file.starts_with(folder));
+        self.scripts.starts_kafka()
+            || (profile == ImageProfile::Bitnami && profile.mounted_config_folder().is_some_and(is_mounted))
     }
 
     pub(super) fn is_of_node(&self) -> bool {
@@ -162,9 +151,14 @@ impl FormerConfig {
     }
 }
 
-/// Whether the key decides the fate of records, so that a file is refused if its value is unknown.
-pub(super) fn is_critical(key: &str) -> bool {
-    CRITICAL_PARTS.iter().any(|part| key.contains(part)) && statements::is_kafka_key(key) && !key.starts_with("sasl.")
+/// The profile that the name of an image shows. Confluent's names are unique, so a copy in any registry counts.
+pub(super) fn known_profile(image: &str) -> Option<ImageProfile> {
+    let name = image.rsplit('/').next()?.split([':', '@']).next()?;
+    if ["cp-kafka", "cp-server"].contains(&name) {
+        Some(ImageProfile::Confluent)
+    } else {
+        ImageProfile::of_image(image)
+    }
 }
 
 #[derive(Default)]
@@ -175,11 +169,8 @@ struct FileStatements {
     malformed: Vec<String>,
 }
 
-/// If only one file has the keys of a node, Kafka reads it. A script may choose among several, or append another one.
-fn read_files(
-    containers: &[&ContainerScripts],
-    may_be_read: impl Fn(&MountedFile, &ContainerScripts) -> bool,
-) -> FileStatements {
+/// A script may choose among several files, or append one. One that nothing names counts only if there is no better one.
+fn read_files(containers: &[&ContainerScripts], is_certain: impl Fn(&Path) -> bool) -> FileStatements {
     let mut found = FileStatements::default();
     let mut parsed = Vec::new();
     for scripts in containers {
@@ -191,41 +182,68 @@ fn read_files(
                 continue;
             }
             match pairs {
+                Ok(pairs) if is_certain(&file.path) => parsed.push((file, FileUse::Named, is_node, pairs, scripts)),
                 Ok(pairs) => parsed.push((file, *usage, is_node, pairs, scripts)),
                 Err(error) => found.malformed.push(format!("{}: {error}", file.path.display())),
             }
         }
     }
     // Several containers may mount one file.
-    parsed.sort_by_key(|(file, usage, ..)| (&file.text, std::cmp::Reverse(*usage)));
+    parsed.sort_by_key(|(file, usage, ..)| (&file.text, std::cmp::Reverse(*usage), !is_certain(&file.path)));
     parsed.dedup_by_key(|(file, ..)| &file.text);
 
-    let node_uses = Vec::from_iter(parsed.iter().filter(|(_, _, is_node, ..)| *is_node).map(|(_, usage, ..)| *usage));
-    let likeliest = node_uses.iter().max().copied();
-    let is_single = node_uses.iter().filter(|usage| Some(**usage) == likeliest).count() == 1;
+    let likeliest = parsed.iter().filter(|(_, _, is_node, ..)| *is_node).map(|(_, usage, ..)| *usage).max();
     for (file, usage, is_node, pairs, scripts) in parsed {
         let is_candidate = is_node && Some(usage) == likeliest;
-        let is_used = (usage == FileUse::Certain || (is_candidate && is_single)) && may_be_read(file, scripts);
-        let may_be_read_in_image = !is_node && !scripts.starts_kafka();
-        if is_candidate || usage > FileUse::Unnamed || may_be_read_in_image {
-            found.statements.extend(statements::of_file(file, pairs, scripts, is_used));
-            found.files.extend(is_used.then(|| file.path.clone()));
-            found.guessed_files.extend((is_used && usage != FileUse::Certain).then(|| file.path.clone()));
+        if is_candidate || usage > FileUse::Unnamed || (!is_node && !scripts.starts_kafka()) {
+            let is_taken = is_candidate || usage == FileUse::Named;
+            let source = match is_taken {
+                true if is_certain(&file.path) => StatementSource::File,
+                true => StatementSource::PossibleFile,
+                false => StatementSource::Mention,
+            };
+            found.statements.extend(statements::of_file(file, pairs, scripts, source));
+            found.files.extend(is_taken.then(|| file.path.clone()));
+            found.guessed_files.extend((is_taken && usage != FileUse::Named).then(|| file.path.clone()));
         }
     }
     found
 }
 
-/// A message for each critical variable that had no effect, and that kraftlet would apply.
-fn ignored_by_bitnami(scripts: &ContainerScripts) -> impl Iterator<Item = String> {
+/// Whether Kafka reads this mounted file, whichever command starts it. `image` is `None` for an unknown one.
+fn is_read_for_certain(file: &Path, scripts: &ContainerScripts, image: Option<ImageProfile>) -> bool {
+    if scripts.starts_kafka() {
+        let may_start = |one: &&ShellCommand| {
+            kafka_arguments(one).next().is_some() || one.words.iter().any(|word| word == "exec" || is_entry_point(word))
+        };
+        let has_file = |one: &ShellCommand| kafka_arguments(one).any(|word| Path::new(word) == file);
+        return scripts.started_files().next().is_some() && scripts.commands.iter().filter(may_start).all(has_file);
+    }
+    // Bitnami's entry point also takes the file in Kafka's own folder.
+    let folders = [
+        (ImageProfile::Apache, ImageProfile::Apache.mounted_config_folder()),
+        (ImageProfile::Bitnami, ImageProfile::Bitnami.mounted_config_folder()),
+        (ImageProfile::Bitnami, Some(ImageProfile::Bitnami.config_folder())),
+    ];
+    let of_image = folders.into_iter().filter(|(profile, _)| image.is_none_or(|image| image == *profile));
+    of_image.filter_map(|(_, folder)| folder).any(|folder| file == Path::new(folder).join("server.properties"))
+}
+
+/// A message for each critical variable that had no effect, because only Bitnami's image has the prefix `KAFKA_CFG_`.
+fn ignored_variables(scripts: &ContainerScripts, image: ImageProfile) -> impl Iterator<Item = String> {
+    let is_bitnami = image == ImageProfile::Bitnami;
+    let is_read_by_script = scripts.lists_variables();
     let unused = scripts.variables.keys().filter(|name| !scripts.referenced.contains(*name));
-    unused.filter_map(|name| {
-        let rest = name.strip_prefix("KAFKA_").filter(|rest| !rest.starts_with("CFG_"))?;
-        statements::key_of_variable(name)
-            .filter(|key| is_critical(key) && !BITNAMI_ALIASES.contains(&key.as_str()))
-            .map(|_| {
-                format!("Bitnami's image ignores the variable {name}; remove it, or rename it to KAFKA_CFG_{rest}")
-            })
+    unused.filter_map(move |name| {
+        let key = statements::key_of_variable(name).filter(|key| is_critical(key))?;
+        let right_name = match name.strip_prefix("KAFKA_CFG_") {
+            Some(rest) if !is_bitnami && !is_read_by_script && cluster::decides_fate_of_records(&key) => format!("KAFKA_{rest}"),
+            None if is_bitnami && !BITNAMI_ALIASES.contains(&key.as_str()) => name.replacen("KAFKA_", "KAFKA_CFG_", 1),
+            _ => return None,
+        };
+        Some(format!(
+            "the image ignores the variable {name}, because KAFKA_CFG_ is the prefix of Bitnami's image; remove it, or rename it to {right_name}"
+        ))
     })
 }
 
@@ -245,10 +263,11 @@ fn is_node_file<'k>(file: &MountedFile, mut keys: impl Iterator<Item = &'k str>)
 
 fn of_variable(variable: &NamedValue, scripts: &ContainerScripts) -> Option<PropertyStatement> {
     let name = statements::key_of_variable(&variable.name)?;
-    let value = variable.value.as_ref().map(|value| scripts.expand(value));
+    let value = variable.value.as_ref().map(|value| scripts.values.expand(value));
     let is_of_bitnami = variable.name.starts_with("KAFKA_CFG_");
     Some(PropertyStatement {
-        is_certain: value.as_deref().is_some_and(is_literal),
+        is_final: value.as_deref().is_some_and(is_literal),
+        variable: Some(variable.name.clone()),
         property: NamedValue { name, value, is_secret: variable.is_secret },
         source: if is_of_bitnami { StatementSource::BitnamiVariable } else { StatementSource::Variable },
     })
@@ -269,6 +288,12 @@ fn possible_variables(
         let short = dotted.split_once(".retention.").map(|(_, unit)| format!("log.retention.{unit}"));
         let name = whole.or(short.filter(|key| is_critical(key)))?;
         let property = NamedValue { name, ..variable.clone() };
-        Some(PropertyStatement { property, source: StatementSource::Line, is_certain: false })
+        let is_final = property.value.as_deref().is_some_and(is_literal);
+        Some(PropertyStatement {
+            property,
+            source: StatementSource::Mention,
+            is_final,
+            variable: Some(variable.name.clone()),
+        })
     })
 }

@@ -8,13 +8,15 @@ use serde_json::{Value, json};
 use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::{ImageProfile, ProcessRoles};
+use crate::inject;
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{IMAGE_PROFILE_ANNOTATION, annotation, list, object_name, text};
 use crate::manifest::InjectionRefusal;
 use crate::operations::conversion::disks::PodDisks;
 use crate::operations::conversion::file_objects::{CONFIG_MAP, FileObjects, MissingSource};
-use crate::operations::conversion::former_config::FormerConfig;
-use crate::operations::conversion::properties::FormerProperties;
+use crate::operations::conversion::former_config::{FormerConfig, known_profile};
+use crate::operations::conversion::properties::{FormerProperties, PropertyChoice};
+use crate::operations::conversion::script_steps;
 use crate::operations::conversion::scripts::is_in_key;
 use crate::operations::conversion::statements::{inputs_of_kafka, is_for_other_program};
 
@@ -44,45 +46,62 @@ pub(super) struct FormerPool<'a> {
     pub release: KafkaVersion,
     pub roles: ProcessRoles,
     pub disks: PodDisks<'a>,
+    /// The causes that let the conversion continue, so that its later checks can add theirs.
+    pub refusal: Option<InjectionRefusal>,
 }
 
 pub(super) const NEW_MANIFESTS: &str = "start from the output of kraftlet new-cluster -o all";
 const IF_NO_NODE: &str = "if it is no node of Kafka, leave it out of the file";
 
 impl<'a> FormerPool<'a> {
-    /// The refusal has all causes.
+    /// The refusal has all causes. `brokers` is their number in the whole cluster.
     pub(super) fn read(
         set: &'a Value,
         container_index: usize,
+        config: FormerConfig,
         objects: FileObjects<'a>,
+        brokers: u32,
         options: &ConversionOptions<'_>,
     ) -> Result<Self, InjectionRefusal> {
         let pod = set.pointer("/spec/template").unwrap_or(&Value::Null);
         let container = list(pod.get("spec"), "containers").get(container_index).unwrap_or(&Value::Null);
         let image = text(container, "image").unwrap_or_default();
-        let config = FormerConfig::read(&objects, pod, container);
         let kind = text(set, "kind").unwrap_or_default();
         let refusal =
             |reason, cause: String| InjectionRefusal::new(reason, format!("{kind} {}: {cause}", object_name(set)));
 
-        let profile = profile(pod, image, &config, options).map_err(|cause| refusal(Reason::ImageUnknown, cause));
-        let likely_profile = profile.clone().unwrap_or(ImageProfile::Apache);
-        let release =
-            release(image, likely_profile, options).map_err(|cause| refusal(Reason::KafkaVersionUnknown, cause));
+        let profile = profile(pod, image, &config, options);
+        let release = release(image, profile, options).map_err(|cause| refusal(Reason::KafkaVersionUnknown, cause));
         let roles = roles(object_name(set), &config, options).map_err(|cause| refusal(Reason::ManifestInvalid, cause));
-        let is_own_image = ImageProfile::of_image(image).is_none();
-        let properties = FormerProperties::resolve(&config, likely_profile, is_own_image);
+        let is_own_image = known_profile(image).is_none();
+        let is_broker = roles.as_ref().ok().is_none_or(|roles| roles.is_broker());
 
-        let mut unreadable = properties.as_ref().err().cloned().unwrap_or_default();
-        unreadable.extend(config.unreadable.iter().cloned());
+        let mut disks = PodDisks::find(set, container, profile);
+        let choice =
+            PropertyChoice { config: &config, profile, is_own_image, is_broker, brokers, disks: disks.as_ref() };
+        let properties = choice.resolve();
+        let mut others = Vec::new();
+        if let Some(disks) = &mut disks {
+            let log_dirs = properties.log_dirs.as_deref().unwrap_or(profile.default_log_dir());
+            disks.keep_dirs(log_dirs, properties.metadata_log_dir.as_deref());
+            others
+                .extend(deleting_containers(pod, &config, disks).map(|cause| refusal(Reason::ManifestInvalid, cause)));
+        }
+
+        let mut unreadable = [properties.causes.as_slice(), &config.unreadable].concat();
         let missing = objects.missing_sources(pod, container);
-        for source in missing.iter().filter(|one| has_config(one, &config, likely_profile, is_own_image)) {
+        for source in missing.iter().filter(|one| has_config(one, &config, profile, is_own_image)) {
             let MissingSource { kind, name, .. } = source;
             unreadable.push(format!(
                 "{kind} {name} may have Kafka's properties or start script, and is not in the file; add it, or remove its mount"
             ));
         }
-        let properties = properties.unwrap_or_default();
+        others.extend(unreadable.into_iter().map(|cause| refusal(Reason::PropertiesInvalid, cause)));
+        if image.split([':', '@']).any(|part| part.ends_with("/kafka-native")) {
+            let cause = format!("the image {} has neither a JVM nor Kafka's scripts; want apache/kafka", quoted(image));
+            others.push(refusal(Reason::ImageUnknown, cause));
+        }
+        let other_causes = InjectionRefusal::join(others.into_iter().map(Some)).err();
 
         let disks = if set.pointer("/spec/replicas") == Some(&json!(0)) {
             Err(refusal(
@@ -91,16 +110,16 @@ impl<'a> FormerPool<'a> {
             ))
         } else if kind == "StatefulSet" {
             let cause = "Kafka has no persistent disk; add volumeClaimTemplates, and mount it in Kafka's container";
-            let disks = PodDisks::find(set, container, &properties, likely_profile);
             disks.ok_or_else(|| refusal(Reason::DiskEphemeral, cause.to_owned()))
         } else {
             let cause = format!("its pods have no ordinals; want a StatefulSet, or {NEW_MANIFESTS}; {IF_NO_NODE}");
             Err(refusal(Reason::ManifestInvalid, cause))
         };
 
-        let causes = [roles.as_ref().err(), disks.as_ref().err(), profile.as_ref().err(), release.as_ref().err()];
-        let unreadable = unreadable.into_iter().map(|cause| Some(refusal(Reason::PropertiesInvalid, cause)));
-        InjectionRefusal::join(causes.map(Option::<&_>::cloned).into_iter().chain(unreadable))?;
+        let causes = [roles.as_ref().err(), disks.as_ref().err(), release.as_ref().err()].map(Option::<&_>::cloned);
+        if causes.iter().any(Option::is_some) {
+            InjectionRefusal::join(causes.into_iter().chain([other_causes.clone(), inject::root_refusal(pod)]))?;
+        }
         Ok(Self {
             set,
             pod,
@@ -109,11 +128,12 @@ impl<'a> FormerPool<'a> {
             objects,
             config,
             properties,
-            profile: profile?,
+            profile,
             is_own_image,
             release: release?,
             roles: roles?,
             disks: disks?,
+            refusal: other_causes,
         })
     }
 
@@ -147,6 +167,20 @@ impl<'a> FormerPool<'a> {
     pub(super) fn replicas(&self) -> u32 {
         self.number("/replicas").unwrap_or(1)
     }
+}
+
+/// Such a container runs before `kraftlet-init`. What it spared, such as the former cluster id, is now different.
+fn deleting_containers(pod: &Value, config: &FormerConfig, disks: &PodDisks<'_>) -> impl Iterator<Item = String> {
+    let all = list(pod.get("spec"), "initContainers").iter().zip(&config.init_scripts);
+    let kept = all.filter(|(_, scripts)| !scripts.formats_storage);
+    kept.filter(|(container, scripts)| script_steps::deletes_in(scripts, &disks.paths_in(container))).map(
+        |(container, _)| {
+            let name = text(container, "name").unwrap_or_default();
+            format!(
+                "the init container {name} may delete files on Kafka's disk at each start; remove it, or that command"
+            )
+        },
+    )
 }
 
 /// Whether an object is mounted where Kafka, its entry point or a script finds properties or another script. Most Secrets
@@ -184,30 +218,17 @@ fn has_config(source: &MissingSource, config: &FormerConfig, profile: ImageProfi
         || named.any(may_be_config)
 }
 
-fn profile(
-    pod: &Value,
-    image: &str,
-    config: &FormerConfig,
-    options: &ConversionOptions<'_>,
-) -> Result<ImageProfile, String> {
-    if image.split([':', '@']).any(|part| part.ends_with("/kafka-native")) {
-        return Err(format!("the image {} has neither a JVM nor Kafka's scripts; want apache/kafka", quoted(image)));
-    }
+/// The output has a warning for each image that is not known.
+fn profile(pod: &Value, image: &str, config: &FormerConfig, options: &ConversionOptions<'_>) -> ImageProfile {
     let annotated = annotation(pod, IMAGE_PROFILE_ANNOTATION).and_then(|name| name.parse().ok());
-    let by_variables = config.uses_bitnami_names().then_some(ImageProfile::Bitnami);
-    options.image_profile.or(annotated).or(ImageProfile::of_image(image)).or(by_variables).ok_or_else(|| {
-        format!(
-            "the variables and the user of the image {} are unknown; if it is built on a known one, want \
-             --image-profile apache, confluent or bitnami",
-            quoted(image)
-        )
-    })
+    let guessed = if config.uses_bitnami_names() { ImageProfile::Bitnami } else { ImageProfile::Apache };
+    options.image_profile.or(annotated).or(known_profile(image)).unwrap_or(guessed)
 }
 
 fn release(image: &str, profile: ImageProfile, options: &ConversionOptions<'_>) -> Result<KafkaVersion, String> {
     let of_tag = profile.kafka_release(image);
     // The tags of a copied image may be its owner's own numbers.
-    let is_tag_certain = ImageProfile::of_image(image).is_some();
+    let is_tag_certain = known_profile(image).is_some();
     if let Some((major, minor)) = of_tag.filter(|release| *release < (3, 7))
         && (is_tag_certain || options.kafka_version.is_none())
     {
@@ -227,7 +248,11 @@ fn release(image: &str, profile: ImageProfile, options: &ConversionOptions<'_>) 
 }
 
 /// A script may choose the roles by the ordinal. So all places that set them must agree.
-fn roles(name: &str, config: &FormerConfig, options: &ConversionOptions<'_>) -> Result<ProcessRoles, String> {
+pub(super) fn roles(
+    name: &str,
+    config: &FormerConfig,
+    options: &ConversionOptions<'_>,
+) -> Result<ProcessRoles, String> {
     if config.has("zookeeper.connect") && !config.has("process.roles") {
         return Err(format!("Kafka uses ZooKeeper, and kraftlet needs KRaft; migrate it first, or {NEW_MANIFESTS}"));
     }

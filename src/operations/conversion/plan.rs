@@ -7,13 +7,15 @@ use serde_json::Value;
 use crate::base::{Reason, yaml};
 use crate::inject;
 use crate::inject::{ChangedText, ManifestInputs, Reinjection};
-use crate::kafka::{KafkaVersion, MIN_INSYNC_REPLICAS};
+use crate::kafka::KafkaVersion;
 use crate::kubernetes::{object_name, text};
 use crate::manifest::{InjectionRefusal, ManifestDocument};
 use crate::operations::conversion::changes::{Concern, ConversionReport, ManifestChanges};
 use crate::operations::conversion::file_objects::{CONFIG_MAP, SECRET, namespace};
 use crate::operations::conversion::former_pool::{ConversionOptions, FormerPool};
-use crate::operations::conversion::{former_clients, network_policies, services, settings, stateful_set, workloads};
+use crate::operations::conversion::{
+    former_clients, network_policies, replication, services, settings, stateful_set, workloads,
+};
 
 /// It has no `Debug`, because the manifests may contain Secrets.
 pub(crate) struct Conversion {
@@ -31,6 +33,8 @@ pub(crate) struct Conversion {
     added: String,
     after: String,
     report: ConversionReport,
+    /// The causes in the pools. They are reported together with those of the final check.
+    pub refusal: Option<InjectionRefusal>,
 }
 
 impl Conversion {
@@ -40,7 +44,8 @@ impl Conversion {
         InjectionRefusal::join(errors.map(|error| Some(invalid(error.to_string()))))?;
         let all = Vec::from_iter(documents.iter().flat_map(ManifestDocument::objects).map(|object| object.value));
 
-        let pools = workloads::find_pools(&all, options)?;
+        let mut pools = workloads::find_pools(&all, options)?;
+        replication::complete(&mut pools);
         let first = pools.first().expect("a file without pools is refused");
         let name = options.name.unwrap_or(first.name()).to_owned();
         let settings_name = format!("{name}-kraftlet");
@@ -54,12 +59,12 @@ impl Conversion {
         }
         former_clients::warn(&mut changes, &all, &pools, &settings_name);
         services::convert(&mut changes, &pools, &options.client_ports);
-        check_added_names(&changes, first, &settings_name)?;
+        let of_names = check_added_names(&changes, first, &settings_name).err();
         all.iter().for_each(|object| remove_server_fields(&mut changes, object));
 
         let controller_ids = settings::controller_ids(&pools);
         warn_of_other_voters(&mut changes, first, controller_ids.len());
-        name_new_defaults(&mut changes, &pools, first);
+        replication::name_new_defaults(&mut changes, &pools, first);
         warn_of_other_sets(&mut changes, &all, &pools, first);
         let has_secret = all.iter().copied().chain(&changes.added).any(|one| text(one, "kind") == Some(SECRET));
         add_next_steps(&mut changes.report, has_secret);
@@ -72,6 +77,11 @@ impl Conversion {
         };
         let (before, after) = (new_texts(before)?, new_texts(after)?);
 
+        let settings = settings::render(&pools, &first.disks, &options.client_ports);
+        let of_pools = pools.iter().map(|pool| pool.refusal.clone());
+        let refusal = InjectionRefusal::join(of_pools.chain([of_names, settings.as_ref().err().cloned()])).err();
+        let settings = settings.map_err(|own| refusal.clone().unwrap_or(own))?;
+
         Ok(Self {
             name,
             namespace: namespace(first.set).map(str::to_owned),
@@ -79,11 +89,12 @@ impl Conversion {
             kafka_version,
             has_dynamic_quorum: first.config.has_dynamic_quorum() && kafka_version.is_at_least(3, 9),
             controller_ids,
-            settings: settings::render(&pools, &first.disks, &options.client_ports)?,
+            settings,
             before,
             added: yaml::render_documents(&changes.added),
             after,
             report: changes.report,
+            refusal,
         })
     }
 
@@ -95,15 +106,17 @@ impl Conversion {
         let of_text = BTreeSet::from_iter(text_warnings(&ManifestDocument::read_all("", &manifests)));
         let inputs = ManifestInputs { reinjection: Reinjection::Replace, ..ManifestInputs::default() };
         let mut report = self.report;
+        let mut refusals = vec![self.refusal];
         for checked in inject::check_files(&[&manifests], &inputs) {
             match checked {
                 Ok((_, warnings)) => {
                     let new = warnings.into_iter().filter(|warning| !of_text.contains(warning));
                     new.for_each(|warning| report.add(Concern::Other, warning));
                 }
-                Err(refusals) => InjectionRefusal::join(refusals.into_iter().map(Some))?,
+                Err(of_file) => refusals.extend(of_file.into_iter().map(Some)),
             }
         }
+        InjectionRefusal::join(refusals)?;
         Ok((manifests, report.lines()))
     }
 }
@@ -126,30 +139,6 @@ fn add_next_steps(report: &mut ConversionReport, has_secret: bool) {
     report.add(Concern::Summary, format!("keep the output, because each run prints another cluster id; {secret}"));
 }
 
-/// Kafka's default is 1 for both keys, and kraftlet's follows the number of brokers.
-fn name_new_defaults(changes: &mut ManifestChanges, pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
-    const FACTOR: &str = "default.replication.factor";
-    let brokers = pools.iter().filter(|pool| pool.roles.is_broker()).map(FormerPool::replicas);
-    let brokers = brokers.fold(0, u32::saturating_add);
-    let defaults = [(FACTOR, brokers.min(3)), (MIN_INSYNC_REPLICAS, if brokers >= 3 { 2 } else { 1 })];
-    let raised = defaults.iter().filter(|(key, value)| *value > 1 && !first.config.has(key));
-    let raised = Vec::from_iter(raised.map(|(key, value)| format!("{key}={value}"))).join(" and ");
-    if raised.is_empty() {
-        return;
-    }
-
-    let message = format!("it gets {raised}, where Kafka's default is 1");
-    if first.config.literal(FACTOR) == Some("2") {
-        changes.warn(
-            Concern::Clients,
-            first.set,
-            message + "; with two replicas, writes then fail during each restart",
-        );
-    } else {
-        changes.note(first.set, message);
-    }
-}
-
 /// Such as a repeated key.
 fn text_warnings(documents: &[ManifestDocument<'_>]) -> impl Iterator<Item = String> {
     documents.iter().filter_map(|document| document.check_text().ok()).flatten()
@@ -166,7 +155,7 @@ fn remove_server_fields(changes: &mut ManifestChanges, object: &Value) {
 
 fn warn_of_other_sets(changes: &mut ManifestChanges, all: &[&Value], pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
     for object in all.iter().filter(|object| text(object, "kind") == Some("StatefulSet")) {
-        if !is_pool(object, pools) && workloads::kafka_container(object, &first.objects).is_some() {
+        if !is_pool(object, pools) && workloads::kafka_container(object, &first.objects, false).is_some() {
             changes.warn(Concern::Start, object, "it is not taken for a node of Kafka, and stays unchanged");
         }
     }

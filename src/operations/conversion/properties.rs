@@ -1,146 +1,278 @@
-//! The value that the former Kafka had for each key, or why it is unknown.
+//! The value that the new Kafka gets for each key, or why the user must state one.
+//!
+//! A line of a script may not have run, and Kafka may not have read a file. So for a critical key, such a value is
+//! carried over only if it is the only one, and at least as safe as what Kafka has without it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
+use crate::base::reporting::quoted;
 use crate::cluster;
 use crate::cluster::{AUTHORIZER_KEY, ImageProfile};
+use crate::operations::conversion::critical_keys::{default_value, is_as_safe, is_critical, is_directory};
+use crate::operations::conversion::disks::PodDisks;
 use crate::operations::conversion::file_objects::NamedValue;
-use crate::operations::conversion::former_config::{FormerConfig, is_critical};
-use crate::operations::conversion::scripts::{is_literal, is_read_by_entry_point};
+use crate::operations::conversion::former_config::FormerConfig;
 use crate::operations::conversion::statements::{PropertyStatement, StatementSource, is_kafka_key};
 
 #[derive(Default)]
 pub(super) struct FormerProperties {
-    /// What goes into the settings or into a Secret. The properties in the container's variables stay there.
+    /// What goes into the settings or into a Secret.
     pub carried: Vec<NamedValue>,
-    /// The keys whose variables had no effect, and would have one now.
-    pub overridden: BTreeSet<String>,
+    /// The properties that stay in the container's variables.
+    pub of_variables: Vec<NamedValue>,
+    /// The variables that would replace a carried value, or that would have no effect.
+    pub dead_variables: BTreeSet<String>,
     /// The keys of scripts and templates whose values are not carried over.
     pub unread: Vec<String>,
-    /// The keys whose variables apply, although the former Kafka may have had another value.
-    pub stated: Vec<String>,
+    /// The keys for which the former Kafka may have had another value.
+    pub doubtful: Vec<String>,
+    /// The keys that are left out because they had no effect, although they would keep more.
+    pub hidden: Vec<String>,
     pub log_dirs: Option<String>,
     pub metadata_log_dir: Option<String>,
+    /// Why the file is refused.
+    pub causes: Vec<String>,
 }
+
+/// What the choice of a pool's values depends on.
+pub(super) struct PropertyChoice<'a> {
+    pub config: &'a FormerConfig,
+    pub profile: ImageProfile,
+    pub is_own_image: bool,
+    pub is_broker: bool,
+    /// Of the whole cluster.
+    pub brokers: u32,
+    pub disks: Option<&'a PodDisks<'a>>,
+}
+
+/// The statements about one key in all its units, with increasing precedence.
+type KeyStatements<'s> = [&'s PropertyStatement];
 
 /// Besides the keys that kraftlet sets, these belong to the former listeners, or to ZooKeeper. Bitnami's chart prints
 /// `logs.dir`, which Kafka does not read.
 const OBSOLETE_PREFIXES: [&str; 6] =
     ["listener.name.", "sasl.", "ssl.", "early.start.listeners", "zookeeper.", "logs.dir"];
 
+/// The active controller stores these for all brokers (KIP-966), or creates topics with them (`ControllerServer`).
+pub(super) const SHARED_WITH_CONTROLLERS: [&str; 3] =
+    ["min.insync.replicas", "default.replication.factor", "num.partitions"];
+
 impl FormerProperties {
-    /// The error has a cause for each critical key whose value is unknown.
-    pub(super) fn resolve(
-        config: &FormerConfig,
-        profile: ImageProfile,
-        is_own_image: bool,
-    ) -> Result<Self, Vec<String>> {
-        // Bitnami's entry point reads no variables if it finds a mounted file (libkafka.sh, kafka_initialize).
-        let may_ignore_variables = config.scripts.starts_kafka()
-            || (profile == ImageProfile::Bitnami && config.files.iter().any(|file| is_read_by_entry_point(file)));
-
-        let mut by_key: BTreeMap<&str, Vec<PropertyStatement>> = BTreeMap::new();
-        for statement in &config.statements {
-            let mut is_certain = statement.is_certain && has_plausible_value(&statement.property);
-            let source = match statement.source {
-                StatementSource::BitnamiVariable if profile == ImageProfile::Bitnami => StatementSource::Variable,
-                StatementSource::BitnamiVariable if is_own_image => StatementSource::Export,
-                StatementSource::BitnamiVariable if config.scripts.lists_variables() => {
-                    is_certain = false;
-                    StatementSource::Line
-                }
-                StatementSource::BitnamiVariable => continue,
-                StatementSource::Export if may_ignore_variables => StatementSource::Line,
-                source => source,
-            };
-            let statement_in_pod = PropertyStatement { source, is_certain, ..statement.clone() };
-            by_key.entry(&statement.property.name).or_default().push(statement_in_pod);
-        }
-        if config.has("log.dirs") && by_key.contains_key("log.dirs") {
-            by_key.remove("log.dir");
-        }
-
-        let mut properties = Self::default();
-        let mut causes = Vec::new();
-        for (key, statements) in by_key.iter().filter(|(key, _)| is_directory(key) || !is_replaced(key)) {
-            let prefix = if profile == ImageProfile::Bitnami { "KAFKA_CFG_" } else { "KAFKA_" };
-            let variable = format!("{prefix}{}", key.to_uppercase().replace('.', "_"));
-            if let Err(problem) = properties.add(key, statements, may_ignore_variables) {
-                causes.push(format!("{key} {problem} in the variable {variable} of Kafka's container"));
-            }
-            if may_ignore_variables
-                && is_critical(key)
-                && let Some(hidden) = hidden_unit(key, &by_key)
-            {
-                causes.push(format!(
-                    "the variable {variable} may have had no effect, and would hide {hidden} of a script or file; remove one"
-                ));
-            }
-        }
-        // Only an entry point makes a property of an exported variable.
-        let exports = config.statements.iter().filter(|one| one.source == StatementSource::Export);
-        let is_alone = |key: &&String| by_key.get(key.as_str()).is_some_and(|all| all.len() == 1);
-        let keys = exports.map(|one| &one.property.name).filter(is_alone);
-        properties.stated.extend(keys.filter(|key| may_ignore_variables && is_critical(key)).cloned());
-
-        if causes.is_empty() { Ok(properties) } else { Err(causes) }
+    /// The properties that the new Kafka gets.
+    pub(super) fn applied(&self) -> impl Iterator<Item = &NamedValue> {
+        self.carried.iter().chain(&self.of_variables)
     }
 
-    fn add(&mut self, key: &str, all: &[PropertyStatement], may_ignore_variables: bool) -> Result<(), &'static str> {
-        let (variables, mut others): (Vec<_>, Vec<_>) =
-            all.iter().partition(|one| one.source == StatementSource::Variable);
-        let variable = variables.last().map(|one| &one.property).filter(|one| one.value.as_deref() != Some(""));
+    pub(super) fn get(&self, key: &str) -> Option<&NamedValue> {
+        self.applied().find(|one| one.name == key)
+    }
 
-        // The statement with the highest precedence that always applies, and those that may replace it.
-        let best = others.iter().copied().rev().filter(|one| one.is_certain).max_by_key(|one| one.source);
-        others.retain(|one| best.is_none_or(|best| one.source >= best.source));
-        let agreed = best.or_else(|| same_in_branches(&others));
-        let is_known = agreed.is_some_and(|one| others.iter().all(|other| other.property.value == one.property.value));
+    fn take(&mut self, chosen: &PropertyStatement) {
+        let property = &chosen.property;
+        if chosen.source == StatementSource::Variable {
+            self.of_variables.push(property.clone());
+        } else if property.name != AUTHORIZER_KEY || property.value.as_deref() != Some("") {
+            // An empty class means no authorizer. The new cluster then has the standard one, as without the key.
+            self.carried.push(property.clone());
+        }
+    }
 
-        let chosen = match (agreed, variable) {
-            (Some(own), Some(variable)) if own.property.value != variable.value => {
-                let is_higher = own.source > StatementSource::Variable;
-                let is_disputed = if is_higher { !is_known } else { is_known && may_ignore_variables };
-                if is_disputed && is_critical(key) {
-                    return Err("has another value in a script or file; remove that one, or state the same");
-                }
-                self.stated.extend((!is_higher && (is_disputed || !is_known)).then(|| key.to_owned()));
-                is_higher.then_some(&own.property)
+    fn add_harmless(&mut self, key: &str, all: &KeyStatements<'_>) {
+        let Some(&last) = all.last() else { return };
+        let chosen = variable_for(key, all).unwrap_or(last);
+        let mut others = all.iter().filter(|one| one.property.value != chosen.property.value);
+        let is_readable = chosen.is_final && chosen.source != StatementSource::Mention;
+        if chosen.source == StatementSource::Variable
+            || (is_readable && others.clone().all(|one| one.source < chosen.source))
+        {
+            self.take(chosen);
+            self.doubtful.extend(others.next().map(|_| key.to_owned()));
+        } else if is_kafka_key(key) || !chosen.property.is_secret {
+            // In a Secret, an unknown name may be a part of a password.
+            self.unread.push(key.to_owned());
+        }
+    }
+}
+
+impl PropertyChoice<'_> {
+    pub(super) fn resolve(&self) -> FormerProperties {
+        let mut properties = FormerProperties::default();
+        let statements = Vec::from_iter(self.config.statements.iter().filter_map(|one| self.in_image(one)));
+        let is_empty_variable = |one: &&PropertyStatement| one.variable.is_some() && one.final_value() == Some("");
+
+        let mut by_key: BTreeMap<&str, Vec<&PropertyStatement>> = BTreeMap::new();
+        for one in statements.iter().filter(|one| !is_empty_variable(one)) {
+            let key = if is_critical(one.key()) { cluster::smallest_unit_key(one.key()) } else { one.key() };
+            by_key.entry(key).or_default().push(one);
+        }
+        if by_key.contains_key("log.dirs") {
+            by_key.remove("log.dir");
+        }
+        for (key, all) in by_key.iter().filter(|(key, _)| is_directory(key) || !is_replaced(key)) {
+            if !is_critical(key) {
+                properties.add_harmless(key, all);
+            } else if self.is_broker || is_read_by_controllers(key) {
+                let cause = self.add_critical(&mut properties, key, all).err();
+                properties.causes.extend(cause);
             }
-            (_, Some(variable)) => {
-                let may_be_new = may_ignore_variables && others.is_empty() && is_critical(key);
-                let is_doubtful = may_be_new || others.iter().any(|one| one.property.value != variable.value);
-                self.stated.extend(is_doubtful.then(|| key.to_owned()));
-                None
+        }
+
+        for one in &statements {
+            let is_guessed = one.source != StatementSource::Variable;
+            let would_replace = one.key() == AUTHORIZER_KEY || properties.get(one.key()).is_some();
+            if is_guessed || (is_empty_variable(&one) && would_replace) {
+                properties.dead_variables.extend(one.variable.clone());
             }
-            (_, None) if !is_known && !others.is_empty() => {
-                if is_critical(key) {
-                    return Err("is set in a way that cannot be read for certain; state its value");
-                }
-                // In a Secret, an unknown name may be a part of a password.
-                let may_be_named = is_kafka_key(key) || others.iter().any(|one| !one.property.is_secret);
-                self.unread.extend(may_be_named.then(|| key.to_owned()));
-                best.map(|one| &one.property)
+        }
+        properties
+    }
+
+    /// Only Bitnami's image reads `KAFKA_CFG_*`, but an unknown image or a script may do so too.
+    fn in_image(&self, statement: &PropertyStatement) -> Option<PropertyStatement> {
+        let source = match statement.source {
+            StatementSource::BitnamiVariable if self.profile == ImageProfile::Bitnami => StatementSource::Variable,
+            StatementSource::BitnamiVariable if self.is_own_image || self.config.scripts.lists_variables() => {
+                StatementSource::BitnamiVariable
             }
-            (_, None) => agreed.map(|one| &one.property),
+            StatementSource::BitnamiVariable => return None,
+            source => source,
         };
+        Some(PropertyStatement { source, ..statement.clone() })
+    }
 
-        if is_directory(key) {
-            let Some(dirs) = chosen.or(variable) else { return Ok(()) };
-            let dirs = dirs.public_value().filter(|list| is_list_of_paths(list));
-            let dirs = dirs.ok_or("is no literal path outside a Secret; state one for all pods")?;
-            let field = if key == "metadata.log.dir" { &mut self.metadata_log_dir } else { &mut self.log_dirs };
+    /// `all` is about `first_key` in all its units. The smallest one that has a value hides the others.
+    fn add_critical(
+        &self,
+        properties: &mut FormerProperties,
+        first_key: &str,
+        all: &KeyStatements<'_>,
+    ) -> Result<(), String> {
+        let mut rest = all.to_vec();
+        for key in cluster::keys_in_all_units(first_key) {
+            let own = Vec::from_iter(rest.extract_if(.., |one| one.key() == key));
+            let chosen = match variable_for(&key, &own) {
+                Some(variable) => {
+                    let is_doubtful = self.check_variable(variable, all)?;
+                    properties.doubtful.extend(is_doubtful.then(|| key.clone()));
+                    variable
+                }
+                None => match self.choose(&own, &rest)? {
+                    Some(chosen) => chosen,
+                    None => continue,
+                },
+            };
+
+            for hidden in rest.iter().filter(|one| self.is_safer(one, chosen)) {
+                properties.hidden.push(hidden.key().to_owned());
+                properties.dead_variables.extend(hidden.variable.clone());
+            }
+            if !is_directory(&key) {
+                properties.take(chosen);
+                return Ok(());
+            }
+            let Some(dirs) = chosen.property.public_value().filter(|list| is_list_of_paths(list)) else {
+                let variable = self.variable_name(&key);
+                return Err(format!(
+                    "{key} is no literal path outside a Secret; state one for all pods in the variable {variable} of Kafka's container"
+                ));
+            };
+            let is_metadata = key == "metadata.log.dir";
+            let field = if is_metadata { &mut properties.metadata_log_dir } else { &mut properties.log_dirs };
             *field = Some(dirs.to_owned());
-            return Ok(());
         }
-        // An empty class means no authorizer. The new cluster then has the standard one, as without the key.
-        let is_without_authorizer = key == AUTHORIZER_KEY && variable.is_none();
-        if chosen.is_some() || is_without_authorizer {
-            self.overridden.insert(key.to_owned());
-        }
-        let kept = chosen.filter(|one| !is_without_authorizer || one.value.as_deref() != Some(""));
-        self.carried.extend(kept.cloned());
         Ok(())
+    }
+
+    /// The value of a key that no variable sets. `larger` has the statements about its larger units.
+    fn choose<'s>(
+        &self,
+        own: &KeyStatements<'s>,
+        larger: &KeyStatements<'s>,
+    ) -> Result<Option<&'s PropertyStatement>, String> {
+        let certain = |source| own.iter().copied().rfind(|one| one.source == source && one.is_final);
+        if let Some(argument) = certain(StatementSource::Argument) {
+            return Ok(Some(argument));
+        }
+        let file = certain(StatementSource::File);
+        let mut found = own.to_vec();
+        found.retain(|one| file.is_none_or(|file| file.final_value() != one.final_value()));
+        let Some(&last) = found.last() else { return Ok(file) };
+
+        let variable = larger.iter().find(|one| one.source == StatementSource::Variable);
+        if file.is_none() && variable.is_some_and(|variable| found.iter().all(|one| self.is_as_safe(variable, one))) {
+            return Ok(None);
+        }
+        let is_safe = match file {
+            Some(file) => self.is_as_safe(last, file),
+            None => self.is_as_safe_as_default(last) && larger.iter().all(|one| self.is_as_safe(last, one)),
+        };
+        if is_safe && found.iter().all(|one| one.final_value() == last.final_value()) {
+            return Ok(Some(last));
+        }
+        Err(format!(
+            "a script or file that may not apply has {}; state the value that you want in the variable {} of Kafka's container",
+            shown(own.iter().chain(larger)),
+            self.variable_name(last.key())
+        ))
+    }
+
+    /// A variable wins over scripts and files. Returns whether the former Kafka may have had another value.
+    fn check_variable(&self, variable: &PropertyStatement, all: &KeyStatements<'_>) -> Result<bool, String> {
+        let name = variable.variable.as_deref().unwrap_or_default();
+        let may_be_ignored = self.config.may_ignore_variables(self.profile) || self.config.scripts.unsets(name);
+        let others = Vec::from_iter(all.iter().copied().filter(|one| one.source != StatementSource::Variable));
+        if others.is_empty() {
+            if may_be_ignored && !is_directory(variable.key()) && !self.is_as_safe_as_default(variable) {
+                return Err(format!(
+                    "the variable {name} may have had no effect, because the command or a mounted file bypasses the image's \
+                     entry point; remove it, convert, and add {} to the setting properties if you want it",
+                    shown([&variable].into_iter())
+                ));
+            }
+            return Ok(may_be_ignored);
+        }
+
+        // No refusal asks for such a variable, so it is a leftover that the script or file has overridden.
+        let overrides = |one: &&&PropertyStatement| {
+            may_be_ignored || (one.source > StatementSource::Variable && one.key() == variable.key())
+        };
+        let stronger = Vec::from_iter(others.iter().filter(overrides));
+        if let Some(first) = stronger.first()
+            && stronger.iter().all(|one| comparable(one) == comparable(first))
+            && self.is_safer(first, variable)
+        {
+            return Err(format!(
+                "the variable {name} is less safe than {} of a script or file, which may have overridden it; remove one of them",
+                shown(stronger.into_iter())
+            ));
+        }
+        Ok(others.iter().any(|one| one.property.value != variable.property.value))
+    }
+
+    fn is_as_safe(&self, one: &PropertyStatement, other: &PropertyStatement) -> bool {
+        let key = cluster::smallest_unit_key(one.key());
+        comparable(one).zip(comparable(other)).is_some_and(|(one, other)| is_as_safe(key, &one, &other, self.brokers))
+    }
+
+    fn is_safer(&self, one: &PropertyStatement, other: &PropertyStatement) -> bool {
+        self.is_as_safe(one, other) && !self.is_as_safe(other, one)
+    }
+
+    fn is_as_safe_as_default(&self, one: &PropertyStatement) -> bool {
+        let key = cluster::smallest_unit_key(one.key());
+        let Some(value) = comparable(one) else { return false };
+        if is_directory(key) {
+            // A pod without any disk has its own refusal.
+            let is_on_disk = |dir: &str| self.disks.is_none_or(|disks| disks.disk_of(Path::new(dir.trim())).is_some());
+            return value.split(',').all(is_on_disk);
+        }
+        is_as_safe(key, &value, &default_value(key, self.brokers), self.brokers)
+    }
+
+    fn variable_name(&self, key: &str) -> String {
+        let prefix = if self.profile == ImageProfile::Bitnami { "KAFKA_CFG_" } else { "KAFKA_" };
+        format!("{prefix}{}", key.to_uppercase().replace('.', "_"))
     }
 }
 
@@ -148,35 +280,31 @@ pub(super) fn is_replaced(key: &str) -> bool {
     cluster::key_rejection(key).is_some() || OBSOLETE_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// A key of a script or file that `key` overrides as a smaller unit, although only variables set it.
-fn hidden_unit(key: &str, by_key: &BTreeMap<&str, Vec<PropertyStatement>>) -> Option<String> {
-    let is_in_file =
-        |key: &str| by_key.get(key).into_iter().flatten().any(|one| one.source != StatementSource::Variable);
-    let units = cluster::keys_in_all_units(cluster::smallest_unit_key(key));
-    units.into_iter().skip_while(|unit| unit != key).find(|unit| is_in_file(unit)).filter(|unit| unit != key)
+/// A dedicated controller has no partitions.
+fn is_read_by_controllers(key: &str) -> bool {
+    !cluster::decides_fate_of_records(key) || SHARED_WITH_CONTROLLERS.contains(&key) || key.starts_with("unclean.")
 }
 
-/// A literal line in several branches of a script, or in the file of each pod, applies in any case.
-fn same_in_branches<'s>(statements: &[&'s PropertyStatement]) -> Option<&'s PropertyStatement> {
-    let [first, _, ..] = statements else { return None };
-    let is_same = statements.iter().all(|other| other.property.value == first.property.value);
-    let is_plain = |value: &str| is_literal(value) && !value.contains(['%', '\\', '@']) && !value.contains("__");
-    let is_usable = first.property.value.as_deref().is_some_and(is_plain) && is_kafka_key(&first.property.name);
-    (is_same && is_usable && has_plausible_value(&first.property)).then_some(*first)
+fn variable_for<'s>(key: &str, all: &KeyStatements<'s>) -> Option<&'s PropertyStatement> {
+    all.iter().copied().rfind(|one| one.source == StatementSource::Variable && one.key() == key)
 }
 
-/// Templates mark their placeholders in many ways, such as `@HOURS@` or `<hours>`.
-fn has_plausible_value(property: &NamedValue) -> bool {
-    let value = property.value.as_deref().unwrap_or_default();
-    let is_plain = value.chars().all(|char| char.is_ascii_alphanumeric() || "/._+-, ".contains(char));
-    !is_critical(&property.name) || value.starts_with("${") || (is_plain && !value.contains("__"))
+/// The value in the smallest unit of its key.
+fn comparable(one: &PropertyStatement) -> Option<String> {
+    one.final_value().map(|value| cluster::in_smallest_unit(one.key(), value))
 }
 
-fn is_directory(key: &str) -> bool {
-    ["log.dirs", "log.dir", "metadata.log.dir"].contains(&key)
+/// The keys with their values, unless those are in a Secret.
+fn shown<'s>(all: impl Iterator<Item = &'s &'s PropertyStatement>) -> String {
+    let line = |one: &&PropertyStatement| match one.property.public_value() {
+        Some(value) => quoted(&format!("{}={value}", one.key())).to_string(),
+        None => one.key().to_owned(),
+    };
+    Vec::from_iter(BTreeSet::from_iter(all.map(line))).join(" and ")
 }
 
+/// Templates mark their placeholders in many ways, such as `@ID@` or `__ID__`.
 fn is_list_of_paths(list: &str) -> bool {
     let is_plain = list.chars().all(|char| char.is_ascii_alphanumeric() || "/._-, ".contains(char));
-    is_plain && !list.contains("..") && list.split(',').all(|path| path.trim().starts_with('/'))
+    is_plain && !list.contains("..") && !list.contains("__") && list.split(',').all(|path| path.trim().starts_with('/'))
 }

@@ -13,9 +13,8 @@ pub(super) struct ShellCommand {
     pub document: String,
     /// The file after `>` or `>>`.
     pub target: Option<String>,
-    pub appends: bool,
-    /// Whether it is in a branch, a loop or a function, and so may not run.
-    pub is_conditional: bool,
+    /// Whether it is from a mounted file that does not seem to be a script.
+    pub is_data: bool,
     pub is_secret: bool,
 }
 
@@ -28,19 +27,32 @@ struct ScriptSplitter {
     redirection: Option<char>,
     /// The index of each command whose here-document follows this line, and the word that ends the document.
     documents: Vec<(usize, String)>,
-    /// For each open block, whether it is conditional.
-    blocks: Vec<bool>,
-    /// Whether the next command follows `||`, a test, or the name of a function.
-    is_guarded: bool,
+    /// The number of open parentheses.
+    depth: usize,
 }
 
 type ScriptText<'a> = Peekable<Chars<'a>>;
 
+/// These only structure a script.
+const KEYWORDS: [&str; 13] =
+    ["if", "then", "elif", "else", "fi", "while", "until", "do", "done", "esac", "{", "}", "!"];
+
+/// These run the program or script that follows them.
+const WRAPPERS: [&str; 9] = ["exec", "env", "sh", "bash", "source", ".", "nohup", "command", "pipefail"];
+
 impl ShellCommand {
     /// The name of the program, without its folder.
     pub(super) fn program(&self) -> &str {
-        let word = self.words.iter().find(|word| !word.contains('=') && !["exec", "env"].contains(&word.as_str()));
-        word.and_then(|path| path.rsplit('/').next()).unwrap_or_default()
+        let words = self.words.iter().filter(|word| !word.contains('=') && !word.starts_with('-'));
+        words.filter_map(|path| path.rsplit('/').next()).find(|name| !WRAPPERS.contains(name)).unwrap_or_default()
+    }
+
+    /// Each `NAME=value` before the program, or after `export` or its like.
+    pub(super) fn assignments(&self) -> impl Iterator<Item = (&str, &str)> {
+        let is_declaration = ["export", "declare", "local", "readonly"].contains(&self.program());
+        let is_prefix = move |word: &&String| is_declaration || word.contains('=') || WRAPPERS.contains(&word.as_str());
+        let pairs = self.words.iter().take_while(is_prefix).filter_map(|word| word.split_once('='));
+        pairs.filter(|(name, _)| name.chars().all(|char| char.is_ascii_alphanumeric() || char == '_'))
     }
 
     pub(super) fn has(&self, part: &str) -> bool {
@@ -78,23 +90,29 @@ impl ScriptSplitter {
             '>' => {
                 self.word.take_if(|word| word == "1" || word == "2");
                 self.end_word();
-                self.command.appends |= text.next_if_eq(&'>').is_some();
+                text.next_if_eq(&'>');
                 self.redirection = text.next_if_eq(&'&').or(Some('>'));
             }
-            '&' | '|' => {
-                let is_double = text.next_if_eq(&char).is_some();
-                let was_guarded = self.is_guarded;
-                self.end_command();
-                let program = self.commands.last().map_or("", ShellCommand::program);
-                let is_test = ["[", "[[", "test", "grep"].contains(&program);
-                self.is_guarded = was_guarded || (is_double && (char == '|' || is_test));
-            }
             '(' if text.next_if_eq(&')').is_some() => {
-                let is_array = self.word.as_ref().is_some_and(|word| word.ends_with('='));
+                self.end_word();
+                if self.command.words.len() == 1 {
+                    self.command.words.insert(0, "function".to_owned());
+                }
                 self.end_command();
-                self.is_guarded = !is_array;
             }
-            ';' | '(' | ')' => self.end_command(),
+            '(' => {
+                self.depth += 1;
+                self.end_command();
+            }
+            ')' => {
+                // Without an open parenthesis, it ends a pattern of `case`.
+                if self.depth == 0 {
+                    self.command.words.insert(0, "case".to_owned());
+                }
+                self.depth = self.depth.saturating_sub(1);
+                self.end_command();
+            }
+            ';' | '&' | '|' => self.end_command(),
             '\n' => {
                 self.end_command();
                 self.read_documents(text);
@@ -109,24 +127,16 @@ impl ScriptSplitter {
             (Some('<'), _) => self.documents.push((self.commands.len(), word)),
             (Some('>'), _) => drop(self.command.target.get_or_insert(word)),
             (Some(_), _) => {}
-            (None, "{") if self.command.words.first().is_some_and(|first| first == "function") => {
-                self.command.words.clear();
-                self.blocks.push(true);
-            }
-            _ if !self.command.words.is_empty() => self.command.words.push(word),
-            (None, "if" | "case" | "for" | "while" | "until") => self.blocks.push(true),
-            (None, "{") => self.blocks.push(mem::take(&mut self.is_guarded)),
-            (None, "fi" | "esac" | "done" | "}") => drop(self.blocks.pop()),
-            (None, "then" | "elif" | "else" | "do" | "!") => {}
+            (None, "{") if self.command.program() == "function" => self.end_command(),
+            (None, keyword) if self.command.words.is_empty() && KEYWORDS.contains(&keyword) => {}
             (None, _) => self.command.words.push(word),
         }
     }
 
     fn end_command(&mut self) {
         self.end_word();
-        let mut command = mem::take(&mut self.command);
+        let command = mem::take(&mut self.command);
         if !command.words.is_empty() {
-            command.is_conditional = mem::take(&mut self.is_guarded) || self.blocks.contains(&true);
             self.commands.push(command);
         }
     }
@@ -179,19 +189,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_have_their_words_and_conditions() {
+    fn commands_have_their_words() {
         let check = |script: &str, want: &[&str]| {
-            let line = |one: &ShellCommand| {
-                format!("{}{}{}", if one.is_conditional { "?" } else { "" }, one.words.join("|"), one.document)
-            };
+            let line = |one: &ShellCommand| one.words.join("|") + &one.document;
             assert_eq!(Vec::from_iter(split(script).iter().map(line)), want, "{script}");
         };
         check("a 'b c' \"d\\\"\"e \\\n f # g\r\nh", &["a|b c|d\"e|f", "h"]);
         check("a=${B##*-} c=\"$(d \"e f\")\" 2>&1 >> g", &["a=${B##*-}|c=$(d \"e f\")"]);
         check("cat <<-'END' > a && b\nit's\n\tEND\nc", &["catit's\n", "b", "c"]);
-        check("if a; then b; else c; fi; d", &["?a", "?b", "?c", "d"]);
-        check("a && b ||\n c; [ d ] && e && f\ng", &["a", "b", "?c", "[|d|]", "?e", "?f", "g"]);
-        check("a()\n{ b; }\nfunction c { d; }\n{ e; } > f", &["a", "?b", "?d", "e"]);
+        check("if a; then b; else c; fi; d", &["a", "b", "c", "d"]);
+        check("a && b ||\n c; [ d ] && (e)", &["a", "b", "c", "[|d|]", "e"]);
+        check("a()\n{ b; }\nfunction c { d; }\n{ e; } > f", &["function|a", "b", "function|c", "d", "e"]);
+        check("case a in\nb) c;; esac", &["case|a|in", "case|b", "c"]);
         check("a \"b", &["a|b\n"]);
     }
 }

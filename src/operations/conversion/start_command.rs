@@ -34,7 +34,7 @@ pub(super) fn add(changes: &mut ManifestChanges, pool: &FormerPool<'_>, containe
     };
     let (image, profile) = (quoted(image), pool.profile);
     let message = format!(
-        "the image {image} is unknown, and is assumed to read variables as {profile}; {place}; properties that are \
+        "the image {image} is unknown, and is assumed to read variables as {profile} (--image-profile); {place}; properties that are \
          built into the image are lost"
     );
     changes.warn(Concern::Start, pool.set, message);

@@ -15,7 +15,9 @@ use crate::operations::conversion::disks::{PodDisks, path_of};
 use crate::operations::conversion::file_objects::{CONFIG_MAP, MissingSource, SECRET, variable_source};
 use crate::operations::conversion::former_pool::FormerPool;
 use crate::operations::conversion::properties::is_replaced;
-use crate::operations::conversion::start_command;
+use crate::operations::conversion::scripts::is_entry_point;
+use crate::operations::conversion::statements::is_kafka_key;
+use crate::operations::conversion::{script_steps, start_command};
 use crate::workloads::KAFKA_CONTAINER;
 use crate::{cluster, kafka};
 
@@ -69,6 +71,9 @@ pub(super) fn convert(
 
     annotate(changes, pool, settings_name);
     warn_of_losses(changes, pool);
+    if has_command(pool) {
+        name_lost_steps(changes, pool);
+    }
 }
 
 /// The properties of files and scripts that go into a Secret, or else those that go into the settings.
@@ -88,6 +93,12 @@ fn remove_formatters(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
             "is removed, because it formats the disks; add its other steps again, if it has any"
         } else {
             kept.push(container);
+            if scripts.words().next().is_some()
+                && script_steps::other_programs(scripts).is_empty()
+                && !scripts.words().any(is_entry_point)
+            {
+                continue;
+            }
             "stays; remove it if it formats the disks, or uses a former listener"
         };
         changes.warn(Concern::Start, pool.set, format!("the init container {name} {fate}"));
@@ -104,8 +115,20 @@ fn remove_variables<'p>(
     let is_login = |name: &str| {
         pool.profile == ImageProfile::Bitnami && BITNAMI_LOGINS.iter().any(|start| name.starts_with(start))
     };
-    let is_obsolete = |key: String| is_replaced(&key) || pool.properties.overridden.contains(&key);
-    let is_removed = |name: &str| cluster::variable_key(name, pool.profile).is_some_and(is_obsolete) || is_login(name);
+    let has_other_prefix = |name: &str| name.starts_with("KAFKA_CFG_") && pool.profile != ImageProfile::Bitnami;
+    // The new Kafka would take a variable that only served a script for a property.
+    let is_helper = |name: &str, key: &str| {
+        let is_in_property =
+            pool.properties.carried.iter().flat_map(|one| &one.value).any(|value| value.contains(name));
+        pool.config.scripts.referenced.contains(name)
+            && !is_in_property
+            && (!is_kafka_key(key) || has_other_prefix(name))
+    };
+    let is_removed = |name: &str| {
+        let is_obsolete =
+            |key: String| is_replaced(&key) || is_helper(name, &key) || pool.properties.dead_variables.contains(name);
+        cluster::variable_key(name, pool.profile).is_some_and(is_obsolete) || is_login(name)
+    };
     let mut env = list(Some(pool.container), "env").to_vec();
     env.retain(|variable| !text(variable, "name").is_some_and(is_removed));
 
@@ -162,8 +185,8 @@ fn replace_files(changes: &mut ManifestChanges, pool: &FormerPool<'_>, mounts: &
 
     let mut origins = Vec::from_iter(pool.config.files.iter().map(|file| file.display().to_string()));
     origins.extend(has_command(pool).then(|| "its command".to_owned()));
-    let origins = origins.join(" and ");
-    if !pool.config.files.is_empty() || !carried_properties(pool, false).is_empty() {
+    let origins = if origins.is_empty() { "its pods".to_owned() } else { origins.join(" and ") };
+    if !pool.config.files.is_empty() || (has_command(pool) && !carried_properties(pool, false).is_empty()) {
         changes.note(pool.set, format!("the properties of {origins} are in the settings"));
     }
     let secret_lines = carried_properties(pool, true);
@@ -212,7 +235,7 @@ fn mount_disks(changes: &mut ManifestChanges, pool: &FormerPool<'_>, storage: &P
         let cause = "because all pools have the log directories and the metadata.log.dir of the first brokers";
         changes.warn(Concern::Records, pool.set, format!("its disk {name} at {path} stays unused, {cause}"));
     }
-    let is_uncertain = pool.properties.stated.iter().any(|key| key.starts_with("log.dir"));
+    let is_uncertain = pool.properties.doubtful.iter().any(|key| key.starts_with("log.dir"));
     if is_uncertain || pool.disks.log_dirs.first() != storage.log_dirs.first() {
         let risk = "so init may not notice if the disks have data";
         changes.warn(Concern::Records, pool.set, format!("its former log directory is not carried over, {risk}"));
@@ -240,6 +263,22 @@ fn has_command(pool: &FormerPool<'_>) -> bool {
     ["command", "args"].iter().any(|field| pool.container.get(field).is_some())
 }
 
+fn name_lost_steps(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
+    let scripts = &pool.config.scripts;
+    let options = scripts.variables.values().filter(|one| one.name.ends_with("_OPTS"));
+    let values = Vec::from_iter(pool.properties.applied().chain(options).filter_map(|one| one.value.as_deref()));
+    let exports = script_steps::other_exports(scripts, |text| values.iter().any(|value| value.contains(text)));
+
+    let lost = Vec::from_iter(script_steps::other_programs(scripts).into_iter().chain(exports)).join(", ");
+    if lost.is_empty() {
+        changes.note(pool.set, "kraftlet replaces its start script");
+    } else {
+        let message =
+            format!("its start script is removed, and nothing replaces these programs, exports and files: {lost}");
+        changes.warn(Concern::Start, pool.set, message);
+    }
+}
+
 fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     let (config, properties) = (&pool.config, &pool.properties);
     let mut warn = |concern, message: String| changes.warn(concern, pool.set, message);
@@ -247,16 +286,15 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
         let keys = properties.unread.join(", ");
         warn(Concern::Records, format!("not carried over from a script or template: {keys}; set them again"));
     }
-    if !properties.stated.is_empty() {
-        let keys = properties.stated.join(", ");
-        warn(
-            Concern::Records,
-            format!("the variables for {keys} apply, but a script or file may have given Kafka other values"),
-        );
+    if !properties.doubtful.is_empty() {
+        let keys = properties.doubtful.join(", ");
+        warn(Concern::Records, format!("check {keys}: a script or file may have given the former Kafka other values"));
     }
-    // Bitnami's entry point edits this file in place.
-    let is_read = |file: &Path| pool.profile == ImageProfile::Bitnami && file.starts_with(pool.profile.config_folder());
-    for file in config.guessed_files.iter().filter(|file| !is_read(file)) {
+    if !properties.hidden.is_empty() {
+        let keys = properties.hidden.join(", ");
+        warn(Concern::Records, format!("{keys} is left out, because the same key in a smaller unit has overridden it"));
+    }
+    for file in &config.guessed_files {
         let file = file.display();
         warn(Concern::Records, format!("the properties of {file} apply, but Kafka may never have read that file"));
     }
@@ -265,9 +303,6 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
             let problem = "is on no persistent disk, or a volume of the image hides the disk";
             warn(Concern::Records, format!("its log directory {dir} {problem}; the new nodes do not use it"));
         }
-    }
-    if has_command(pool) {
-        warn(Concern::Start, "its start script is not carried over, apart from its literal properties".to_owned());
     }
     for MissingSource { kind, name, paths } in pool.objects.missing_sources(pool.pod, pool.container) {
         if paths.is_empty() {

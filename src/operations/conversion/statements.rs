@@ -3,52 +3,60 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::ImageProfile;
-use crate::operations::conversion::file_flow::is_written_in_vain;
 use crate::operations::conversion::file_objects::{MountedFile, NamedValue};
-use crate::operations::conversion::scripts::{
-    ContainerScripts, assignments, is_in_key, is_key, is_literal, is_start_of_kafka,
-};
+use crate::operations::conversion::script_values::is_literal;
+use crate::operations::conversion::scripts::{ContainerScripts, is_in_key, is_key, kafka_arguments};
 use crate::operations::conversion::shell::ShellCommand;
 use crate::{cluster, kafka};
 
 #[derive(Clone)]
 pub(super) struct PropertyStatement {
-    /// Its name is the key, or that of a variable for Kafka's JVM.
+    /// Its name is the key.
     pub property: NamedValue,
     pub source: StatementSource,
-    /// Whether it always applies, and has its final value.
-    pub is_certain: bool,
+    /// Whether the value is known, and nothing replaces a part of it.
+    pub is_final: bool,
+    /// The variable of Kafka's container that has the value.
+    pub variable: Option<String>,
 }
 
 /// With increasing precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum StatementSource {
-    /// A line of a mounted file, or of one that a script writes.
+    /// Any other place that names the key.
+    Mention,
+    /// A line of a mounted file that Kafka may have read.
+    PossibleFile,
+    /// A line of the mounted file that Kafka has read.
+    File,
+    /// A line that a script prints.
     Line,
-    /// A line that a script appends or replaces.
+    /// The replacement in a command of `sed`.
     Edit,
     /// A variable of the container that begins with `KAFKA_CFG_`, which only Bitnami's profile reads.
     BitnamiVariable,
     Variable,
+    /// A variable that a script sets.
     Export,
+    /// `--override` in a script.
     Override,
-    /// Any other place that names the key, so that it may do anything.
-    Mention,
+    /// `--override` in the command of a container that runs no script.
+    Argument,
 }
 
 /// Parts of the names of files that Kafka's server does not read.
 const OTHER_FILES: [&str; 9] =
     ["client", "consumer", "producer", "admin", "connect", "log4j", "jaas", "jmx", "meta.properties"];
 
-/// The keys in `config/server.properties` of Kafka's releases that scripts replace with `sed`.
-const SAMPLE_KEYS: [&str; 6] = [
-    "log.dirs",
-    "log.retention.hours",
-    "num.partitions",
-    "offsets.topic.replication.factor",
-    "transaction.state.log.min.isr",
-    "transaction.state.log.replication.factor",
-];
+impl PropertyStatement {
+    pub(super) fn key(&self) -> &str {
+        &self.property.name
+    }
+
+    pub(super) fn final_value(&self) -> Option<&str> {
+        self.property.value.as_deref().filter(|_| self.is_final)
+    }
+}
 
 /// Bitnami's names include those of the other images, apart from `CLUSTER_ID`.
 pub(super) fn key_of_variable(name: &str) -> Option<String> {
@@ -72,52 +80,35 @@ pub(super) fn of_file(
     file: &MountedFile,
     pairs: Vec<(String, String)>,
     scripts: &ContainerScripts,
-    is_used: bool,
+    source: StatementSource,
 ) -> impl Iterator<Item = PropertyStatement> {
     BTreeMap::from_iter(pairs).into_iter().map(move |(name, value)| {
-        let value = if has_placeholder(&value, file.is_secret) { scripts.expand(&value) } else { value };
-        let is_certain = is_used && !has_placeholder(&value, file.is_secret);
+        let value = if has_placeholder(&value, file.is_secret) { scripts.values.expand(&value) } else { value };
+        let is_final = !has_placeholder(&value, file.is_secret);
         let property = NamedValue { name, value: Some(value), is_secret: file.is_secret };
-        PropertyStatement { property, source: StatementSource::Line, is_certain }
+        PropertyStatement { property, source, is_final, variable: None }
     })
 }
 
-/// `file_keys` are those of the mounted files. The variables that an init container exports do not reach Kafka.
-pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_kafka: bool) -> Vec<PropertyStatement> {
-    // A file that is appended may replace any line before it.
-    let appends_file = scripts.commands.iter().any(|one| one.appends && one.program() == "cat" && one.words.len() > 1);
-    let edit = if appends_file { StatementSource::Line } else { StatementSource::Edit };
+/// Searches all commands, whether or not they run, and wherever their output goes.
+pub(super) fn of_scripts(scripts: &ContainerScripts) -> Vec<PropertyStatement> {
+    let has_no_script = scripts.commands.len() == 1 && scripts.starts_kafka();
+    let of_override = if has_no_script { StatementSource::Argument } else { StatementSource::Override };
 
     let mut statements = Vec::new();
-    for (index, command) in scripts.commands.iter().enumerate() {
-        let earlier = statements.len();
+    for command in &scripts.commands {
         let mut found = CommandStatements { command, statements: &mut statements };
-        let line = if command.appends { edit } else { StatementSource::Line };
-        let arguments = command.words.get(1..).unwrap_or_default();
-        found.add_lines(&command.document, line);
+        let arguments = command.words.iter().skip(1).map(String::as_str);
+        let is_tool = |name: &str| command.words.iter().any(|word| word.contains(name) && !word.contains(' '));
+        found.add_lines(&command.document);
         match command.program() {
-            _ if command.has("kafka-topics") || (command.has("kafka-configs") && command.has("topic")) => {}
-            "grep" if command.target.is_none() && !command.has("-v") => {}
-            "echo" => {
-                let texts = Vec::from_iter(arguments.iter().map(String::as_str).skip_while(|one| one.starts_with('-')));
-                found.add_lines(&texts.join(" "), line);
-            }
-            "printf" => arguments.iter().for_each(|text| found.add_lines(text, line)),
-            "sed" => arguments.iter().for_each(|text| found.add_edits(text, edit, file_keys)),
-            "unset" => {
-                let keys = arguments
-                    .iter()
-                    .filter_map(|name| key_of_variable(name))
-                    .filter(|key| is_kafka_key(key) && cluster::key_rejection(key).is_none());
-                keys.for_each(|key| found.add(&key, None, StatementSource::Mention, false));
-            }
-            _ => found.add_words(scripts, is_kafka),
-        }
-
-        // An init container may have the same volume at another path.
-        if is_kafka && statements.len() > earlier && is_written_in_vain(scripts, index) {
-            let lines = statements.iter_mut().skip(earlier).filter(|one| one.source <= StatementSource::Edit);
-            lines.for_each(|line| line.is_certain = false);
+            _ if is_tool("kafka-topics") || (is_tool("kafka-configs") && command.has("topic")) => {}
+            // It can only remove lines, and the result is safe without them.
+            "grep" => {}
+            "echo" => found.add_lines(&Vec::from_iter(arguments.skip_while(|one| one.starts_with('-'))).join(" ")),
+            "printf" => arguments.for_each(|text| found.add_lines(text)),
+            "sed" => arguments.flat_map(|text| text.split([';', '\n'])).for_each(|text| found.add_edit(text)),
+            _ => found.add_words(scripts, of_override),
         }
     }
 
@@ -137,12 +128,12 @@ pub(super) fn of_scripts(scripts: &ContainerScripts, file_keys: &[String], is_ka
 pub(super) fn inputs_of_kafka(scripts: &ContainerScripts) -> Vec<&str> {
     let mut inputs = Vec::new();
     for command in &scripts.commands {
-        let words = command.words.iter().map(String::as_str);
-        inputs.extend(words.clone().skip_while(|word| !is_start_of_kafka(word)).skip(1));
+        inputs.extend(kafka_arguments(command));
 
         let target = command.target.as_deref().unwrap_or_default();
         let is_for_kafka = target.contains(".properties") && !is_for_other_program(target, std::iter::empty());
         if is_for_kafka && ["cat", "echo", "printf"].contains(&command.program()) {
+            let words = command.words.iter().map(String::as_str);
             inputs.extend(words.take_while(|word| !word.contains('=')).chain(command.document.lines()));
         }
     }
@@ -169,67 +160,48 @@ struct CommandStatements<'a> {
 }
 
 impl CommandStatements<'_> {
-    fn add(&mut self, key: &str, value: Option<&str>, source: StatementSource, is_understood: bool) {
-        let is_plain = value.is_some_and(|value| is_literal(value) && !value.contains(['%', '\\']));
+    fn add(&mut self, key: &str, value: Option<&str>, source: StatementSource) {
+        let is_final = value.is_some_and(|value| is_literal(value) && !value.contains(['%', '\\']));
         let property =
             NamedValue { name: key.to_owned(), value: value.map(str::to_owned), is_secret: self.command.is_secret };
-        let is_certain = is_understood && is_plain && !self.command.is_conditional;
-        self.statements.push(PropertyStatement { property, source, is_certain });
+        self.statements.push(PropertyStatement { property, source, is_final, variable: None });
     }
 
-    fn add_lines(&mut self, text: &str, source: StatementSource) {
+    fn add_lines(&mut self, text: &str) {
         let text = text.replace("\\\n", "").replace("\\n", "\n");
         let lines = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
         let (pairs, others): (Vec<_>, Vec<_>) = lines.partition(|line| pair(line).is_some());
         let pairs = Vec::from_iter(pairs.into_iter().filter_map(pair));
 
-        let target = self.command.target.as_deref();
-        let is_for_other = is_for_other_program(target.unwrap_or_default(), pairs.iter().map(|(key, _)| *key));
-        let is_for_kafka = self.command.appends || pairs.iter().any(|(key, _)| is_kafka_key(key));
-        for (index, (key, value)) in pairs.iter().enumerate() {
-            let is_last = pairs.iter().skip(index + 1).all(|(later, _)| later != key);
-            if is_last && (!is_for_other || is_kafka_key(key)) {
-                self.add(key, Some(value), source, is_for_kafka && !is_for_other);
-            }
+        let target = self.command.target.as_deref().unwrap_or_default();
+        let is_for_other = is_for_other_program(target, pairs.iter().map(|(key, _)| *key));
+        let is_for_kafka = target.contains(".properties") || pairs.iter().any(|(key, _)| is_kafka_key(key));
+        let source = if is_for_kafka && !is_for_other { StatementSource::Line } else { StatementSource::Mention };
+        for (key, value) in pairs.into_iter().filter(|(key, _)| !is_for_other || is_kafka_key(key)) {
+            self.add(key, Some(value), source);
         }
         others.iter().for_each(|line| self.add_mentions(line));
     }
 
-    /// A substitution does nothing if the file lacks its key.
-    fn add_edits(&mut self, script: &str, source: StatementSource, file_keys: &[String]) {
-        for expression in script.split([';', '\n']) {
-            let parts = substitution(expression);
-            match parts.as_ref().and_then(|(pattern, line)| Some((pattern, pair(line)?))) {
-                Some((pattern, (key, value))) if !value.contains("\\n") => {
-                    let is_in_sample = file_keys.is_empty() && SAMPLE_KEYS.contains(&key);
-                    let is_in_file = is_in_sample || file_keys.iter().any(|known| known == key);
-                    let start = pattern.trim_matches(['^', '$']).replace('\\', "");
-                    let is_whole_line =
-                        start.strip_suffix(".*").is_some_and(|start| start.trim_end_matches('=') == key);
-                    self.add(key, Some(value), source, is_in_file && is_whole_line && !value.contains('&'));
-                }
-                _ => self.add_mentions(expression),
-            }
+    /// An expression of `sed`. Like `grep`, one that deletes lines gives no value.
+    fn add_edit(&mut self, expression: &str) {
+        let replacement = substitution(expression).map(|(_, replacement)| replacement);
+        match replacement.as_deref().and_then(pair) {
+            Some((key, value)) if !value.contains(['&', '\\']) => self.add(key, Some(value), StatementSource::Edit),
+            _ if expression.starts_with('/') && expression.ends_with("/d") => {}
+            _ => self.add_mentions(expression),
         }
     }
 
-    fn add_words(&mut self, scripts: &ContainerScripts, is_kafka: bool) {
+    fn add_words(&mut self, scripts: &ContainerScripts, of_override: StatementSource) {
         let command = self.command;
-        let assigned = Vec::from_iter(assignments(command));
+        let assigned = Vec::from_iter(command.assignments());
         for &(name, value) in &assigned {
-            let is_exported = || {
-                !["", "local", "readonly"].contains(&command.program())
-                    || scripts.variables.contains_key(name)
-                    || scripts.words().any(|word| word == name)
-                    || scripts.commands.iter().any(|one| one.program() == "set" && one.has("-a"))
-            };
-            let is_option = name == "JMX_PORT" || (name.starts_with("KAFKA_") && name.ends_with("_OPTS"));
             match key_of_variable(name) {
-                Some(key) if is_exported() || !scripts.referenced.contains(name) => {
-                    let is_understood = is_kafka && is_exported() && is_kafka_key(&key);
-                    self.add(&key, Some(value), StatementSource::Export, is_understood);
+                Some(key) if is_kafka_key(&key) => self.add(&key, Some(value), StatementSource::Export),
+                Some(key) if !scripts.referenced.contains(name) => {
+                    self.add(&key, Some(value), StatementSource::Mention)
                 }
-                None if is_option && is_kafka => self.add(name, None, StatementSource::Export, false),
                 _ => {}
             }
             self.add_mentions(value);
@@ -239,7 +211,7 @@ impl CommandStatements<'_> {
         for word in &command.words {
             let argument = word.strip_prefix("--override=").or((previous == "--override").then_some(word));
             if let Some((key, value)) = argument.and_then(pair) {
-                self.add(key, Some(value), StatementSource::Override, is_kafka);
+                self.add(key, Some(value), of_override);
             } else if word.split_once('=').is_none_or(|one| !assigned.contains(&one)) {
                 self.add_mentions(word);
             }
@@ -256,6 +228,7 @@ impl CommandStatements<'_> {
             rest = after;
 
             let value = after.trim_start_matches(':').strip_prefix('=').and_then(|all| all.split_whitespace().next());
+            let value = value.map(|value| value.trim_end_matches(['"', '\'']));
             let name = name.trim_matches(['.', '-']);
             // A script may compute the unit.
             let name = if name == "log.retention" { cluster::RETENTION_TIME } else { name };
@@ -263,7 +236,7 @@ impl CommandStatements<'_> {
             // Scripts often read the keys that kraftlet sets, such as the node id.
             let is_only_read = value.is_none() && cluster::key_rejection(&key).is_some() && !key.contains("log.dir");
             if is_key(&key) && is_kafka_key(&key) && !is_only_read {
-                self.add(&key, value, StatementSource::Mention, false);
+                self.add(&key, value, StatementSource::Mention);
             }
         }
     }

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::ImageProfile;
 use crate::kubernetes::{CLUSTER_ANNOTATION, INJECT_ANNOTATION, annotation, list, object_name, text};
 use crate::manifest::{InjectionRefusal, KafkaContainer};
 use crate::operations::conversion::file_objects::{FileObjects, namespace};
-use crate::operations::conversion::former_config::FormerConfig;
-use crate::operations::conversion::former_pool::{ConversionOptions, FormerPool, NEW_MANIFESTS};
+use crate::operations::conversion::former_config::{FormerConfig, known_profile};
+use crate::operations::conversion::former_pool::{ConversionOptions, FormerPool, NEW_MANIFESTS, roles};
 use crate::workloads::KAFKA_CONTAINER;
 
 /// The pools, those with brokers first.
@@ -21,17 +20,29 @@ pub(super) fn find_pools<'a>(
     InjectionRefusal::join(all.iter().map(|object| annotation_refusal(object)))?;
 
     let objects = FileObjects::new(all);
-    let mut pools = Vec::new();
-    let mut refusals = Vec::new();
-    for (workload, index) in kafka_workloads(all, &objects) {
-        match FormerPool::read(workload, index, objects.beside(workload), options) {
-            Ok(pool) => pools.push(pool),
-            Err(refusal) => refusals.push(Some(refusal)),
+    let workloads = kafka_workloads(all, &objects, options);
+    let mut brokers = 0_u32;
+    for (workload, _, config) in &workloads {
+        if roles(object_name(workload), config, options).ok().is_none_or(|roles| roles.is_broker()) {
+            let replicas = workload.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(1);
+            brokers = brokers.saturating_add(replicas.max(1).try_into().unwrap_or(u32::MAX));
         }
     }
-    InjectionRefusal::join(refusals)?;
 
-    check_one_cluster(&pools, options)?;
+    let mut pools = Vec::new();
+    let mut refusals = Vec::new();
+    for (workload, index, config) in workloads {
+        match FormerPool::read(workload, index, config, objects.beside(workload), brokers, options) {
+            Ok(pool) => pools.push(pool),
+            Err(refusal) => refusals.push(refusal),
+        }
+    }
+    if refusals.is_empty() {
+        refusals.extend(check_one_cluster(all, &pools, options).err());
+    }
+    if !refusals.is_empty() {
+        InjectionRefusal::join(refusals.into_iter().map(Some).chain(pools.iter().map(|pool| pool.refusal.clone())))?;
+    }
     pools.sort_by_key(|pool| !pool.roles.is_broker());
     Ok(pools)
 }
@@ -50,51 +61,76 @@ fn annotation_refusal(object: &Value) -> Option<InjectionRefusal> {
 
 /// Each workload with the index of Kafka's container. Clients and Kafka Connect often run in Kafka's image, so that alone
 /// counts only with a disk, or if nothing else is found.
-fn kafka_workloads<'a>(all: &[&'a Value], objects: &FileObjects<'a>) -> Vec<(&'a Value, usize)> {
+fn kafka_workloads<'a>(
+    all: &[&'a Value],
+    objects: &FileObjects<'a>,
+    options: &ConversionOptions<'_>,
+) -> Vec<(&'a Value, usize, FormerConfig)> {
     let mut nodes = Vec::new();
     let mut others = Vec::new();
     for &workload in all.iter().filter(|object| text(object, "kind") != Some("Job")) {
-        let Some((index, config)) = kafka_container(workload, objects) else { continue };
         let is_stateful = text(workload, "kind") == Some("StatefulSet");
+        let has_flag = is_stateful && options.roles.iter().any(|(name, _)| name == object_name(workload));
+        let Some((index, config)) = kafka_container(workload, objects, has_flag) else { continue };
         let has_disk = !list(workload.get("spec"), "volumeClaimTemplates").is_empty();
         let runs_connect =
             ["connect-distributed", "connect-standalone", "mirror-maker"].iter().any(|name| config.scripts.has(name));
-        let is_node =
-            config.has("process.roles") || (is_stateful && config.is_of_node()) || (has_disk && !runs_connect);
+        let is_node = has_flag
+            || config.has("process.roles")
+            || (is_stateful && config.is_of_node())
+            || (has_disk && !runs_connect);
         if is_node {
-            nodes.push((workload, index));
+            nodes.push((workload, index, config));
         } else {
-            others.push((workload, index));
+            others.push((workload, index, config));
         }
     }
     if nodes.is_empty() { others } else { nodes }
 }
 
 /// The index and the properties of the container that has Kafka's name or image, or the properties of a node.
-pub(super) fn kafka_container<'a>(workload: &'a Value, objects: &FileObjects<'a>) -> Option<(usize, FormerConfig)> {
+/// If `--roles` names the workload, its likeliest container counts in any case.
+pub(super) fn kafka_container<'a>(
+    workload: &'a Value,
+    objects: &FileObjects<'a>,
+    has_flag: bool,
+) -> Option<(usize, FormerConfig)> {
     let pod = workload.pointer("/spec/template")?;
     let objects = objects.beside(workload);
     let found = KafkaContainer::find(pod).ok();
+    let mut likeliest = None;
     for (index, container) in list(pod.get("spec"), "containers").iter().enumerate() {
         if found.as_ref().is_some_and(|kafka| kafka.container != container) {
             continue;
         }
         let config = FormerConfig::read(&objects, pod, container);
-        let has_image = text(container, "image").and_then(ImageProfile::of_image).is_some();
-        let is_named = found.is_some() && (has_image || text(container, "name") == Some(KAFKA_CONTAINER));
+        let has_image = text(container, "image").and_then(known_profile).is_some();
+        let is_named = has_image || text(container, "name") == Some(KAFKA_CONTAINER);
         if is_named || config.is_of_node() {
             return Some((index, config));
         }
+        likeliest.get_or_insert((index, config));
     }
-    None
+    likeliest.filter(|_| has_flag)
 }
 
-fn check_one_cluster(pools: &[FormerPool<'_>], options: &ConversionOptions<'_>) -> Result<(), InjectionRefusal> {
+fn check_one_cluster(
+    all: &[&Value],
+    pools: &[FormerPool<'_>],
+    options: &ConversionOptions<'_>,
+) -> Result<(), InjectionRefusal> {
     let names = Vec::from_iter(pools.iter().map(FormerPool::name));
     let namespaces = BTreeSet::from_iter(pools.iter().map(|pool| namespace(pool.set)));
     let cluster_ids = BTreeSet::from_iter(pools.iter().filter_map(|pool| pool.config.literal("cluster.id")));
 
-    let message = if pools.is_empty() {
+    let sets = all.iter().filter(|object| text(object, "kind") == Some("StatefulSet"));
+    let sets = Vec::from_iter(sets.map(|set| object_name(set))).join(", ");
+
+    let message = if pools.is_empty() && !sets.is_empty() {
+        format!(
+            "no StatefulSet is recognised as Kafka, and the manifests have {sets}; name Kafka's with --roles NAME=broker,controller"
+        )
+    } else if pools.is_empty() {
         format!("the manifests have no StatefulSet that runs Kafka; want one, or {NEW_MANIFESTS}")
     } else if namespaces.len() > 1 || cluster_ids.len() > 1 {
         format!("{} differ in their namespaces or cluster ids; want a file for each cluster", names.join(", "))
