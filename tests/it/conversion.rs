@@ -186,6 +186,7 @@ fn what_cannot_work_is_refused_with_the_next_step() {
     check(&changed(&[("kind: StatefulSet", "kind: Deployment")]), &["Deployment orders:", "want a StatefulSet"]);
     check(&changed(&[("- {name: data, mountPath", "- {name: other, mountPath")]), &["add volumeClaimTemplates"]);
     check(&changed(&[("replicas: 3", "replicas: 0")]), &["StatefulSet orders: it has 0 replicas"]);
+    check(&changed(&[("replicas: 3", "replicas: '3'")]), &["want a number above 0 without quotes"]);
     check(&convert(FORMER, &[]).text, &["another cluster id", "inject --check"]);
     check(&changed(&[("controller,broker", "broker")]), &["lacks brokers or controllers"]);
     check("apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n", &["no StatefulSet that runs Kafka"]);
@@ -485,6 +486,7 @@ fn literal_properties_of_scripts_arrive() {
         "set -a; KAFKA_LOG_RETENTION_HOURS=-1",
         "KAFKA_LOG_RETENTION_HOURS=-1 exec /etc/kafka/docker/run",
         "sed -i 's|^log.retention.hours=.*|log.retention.hours=-1|' /opt/kafka/config/server.properties",
+        "echo log.retention.hours=-1 > f; H=$(grep ^log.retention.hours= f); echo Checking log.retention.hours",
         "prod && echo log.retention.hours=${HOURS:--1} >> f",
         "sed -i '/^log.retention.hours=/d' f; echo log.retention.hours=-1 >> f",
         "if a; then echo log.retention.hours=-1 > f; else echo log.retention.hours=-1 > g; fi",
@@ -607,6 +609,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
         "MS=86400; MS+=000; echo log.retention.ms=$MS >> f",
         "MS=1; read MS < g; echo log.retention.ms=$MS >> f",
         "set_property log.retention.ms -1",
+        "keep() { echo log.retention.ms=${1:-800000000} >> f; }; keep -1",
+        ". /etc/site.env; echo log.retention.ms=${MS:-800000000} >> f",
         "printf '%s=%s\\n' log.retention.ms -1 >> f",
         "sed -i 's/^log.retention.ms=.*/log.retention.ms=1000/' f",
         "dev && MS=700000000; echo log.retention.ms=${MS:-800000000} >> f",

@@ -103,11 +103,12 @@ impl<'a> FormerPool<'a> {
         }
         let other_causes = InjectionRefusal::join(others.into_iter().map(Some)).err();
 
-        let disks = if set.pointer("/spec/replicas") == Some(&json!(0)) {
-            Err(refusal(
-                Reason::ManifestInvalid,
-                "it has 0 replicas; raise them, or leave it out of the file".to_owned(),
-            ))
+        let disks = if let Some(count) =
+            set.pointer("/spec/replicas").filter(|count| count.as_u64() == Some(0) || count.is_string())
+        {
+            let cause =
+                format!("it has {count} replicas; want a number above 0 without quotes, or leave it out of the file");
+            Err(refusal(Reason::ManifestInvalid, cause))
         } else if kind == "StatefulSet" {
             let cause = "Kafka has no persistent disk; add volumeClaimTemplates, and mount it in Kafka's container";
             disks.ok_or_else(|| refusal(Reason::DiskEphemeral, cause.to_owned()))

@@ -11,13 +11,16 @@ pub(super) struct ScriptValues {
     texts: BTreeMap<String, BTreeSet<Option<String>>>,
     /// The container's variables that are not empty.
     of_container: BTreeSet<String>,
-    /// Whether the manifests have all objects in `envFrom`.
+    /// Whether no variable can come from a place that the manifests do not show.
     is_complete: bool,
     known: BTreeMap<String, String>,
 }
 
 /// How many variables may lie between a reference and its value. Scripts rarely have more than two.
 const MAX_DEPTH: usize = 5;
+
+/// These commands can set any variable.
+const LOADERS: [&str; 3] = [".", "source", "eval"];
 
 impl ScriptValues {
     pub(super) fn new(variables: &BTreeMap<String, NamedValue>, is_complete: bool) -> Self {
@@ -28,6 +31,8 @@ impl ScriptValues {
     }
 
     pub(super) fn add(&mut self, commands: &[ShellCommand]) {
+        self.is_complete &=
+            !commands.iter().flat_map(|one| one.words.first()).any(|word| LOADERS.contains(&word.as_str()));
         commands.iter().for_each(|command| self.add_texts(command));
         self.known.clear();
         for _ in 0..MAX_DEPTH {
@@ -84,7 +89,8 @@ impl ScriptValues {
         match text.chars().next()? {
             '{' if after.starts_with(":-") => {
                 let (default, rest) = after.strip_prefix(":-")?.split_once('}')?;
-                let is_empty = self.is_complete && !self.texts.contains_key(name);
+                let is_of_shell = name == "HOSTNAME" || name.starts_with(|char: char| char.is_ascii_digit());
+                let is_empty = self.is_complete && !is_of_shell && !self.texts.contains_key(name);
                 // If only a script sets the variable, that line may not run.
                 let value = value.filter(|value| self.of_container.contains(name) || *value == default);
                 Some([if is_empty { default } else { value? }, rest])

@@ -180,7 +180,8 @@ impl CommandStatements<'_> {
         for (key, value) in pairs.into_iter().filter(|(key, _)| !is_for_other || is_kafka_key(key)) {
             self.add(key, Some(value), source);
         }
-        others.iter().for_each(|line| self.add_mentions(line));
+        let is_message = |line: &&str| target.is_empty() && line.starts_with(char::is_uppercase) && !line.contains('=');
+        others.into_iter().filter(|line| !is_message(line)).for_each(|line| self.add_mentions(line));
     }
 
     /// An expression of `sed`. Like `grep`, one that deletes lines gives no value.
@@ -220,6 +221,9 @@ impl CommandStatements<'_> {
     }
 
     fn add_mentions(&mut self, text: &str) {
+        if text.starts_with("$(grep ") && !text.contains([';', '&']) && !text.contains("||") {
+            return;
+        }
         let text = text.replace("\\n", " ").replace('\\', "");
         let mut rest = text.as_str();
         while let Some(start) = rest.find(is_in_key) {
