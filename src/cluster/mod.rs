@@ -117,6 +117,7 @@ pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
 pub(crate) use property_keys::{key_rejection, origin_of_value};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences, without_passwords};
+pub(crate) use property_readers::is_read_by;
 pub use property_readers::misplaced_properties;
 pub use record_keys::{decides_fate_of_records, kafka_default, protects_less};
 pub use retention::{CLEANUP_POLICY, RETENTION_TIME, is_retention, keeps_less, keeps_more};

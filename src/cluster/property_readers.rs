@@ -118,7 +118,7 @@ pub fn misplaced_properties(cluster: &Cluster, of_files: &[PropertyLine]) -> Vec
 }
 
 /// Whether nodes with these roles read a key that decides the fate of records.
-pub(super) fn is_read_by(key: &str, roles: ProcessRoles) -> bool {
+pub(crate) fn is_read_by(key: &str, roles: ProcessRoles) -> bool {
     matches_any(OF_BOTH, key)
         || if matches_any(OF_CONTROLLERS, key) { roles.is_controller() } else { roles.is_broker() }
 }

@@ -580,14 +580,21 @@ fn what_kafka_has_certainly_read_may_keep_less() {
 }
 
 #[test]
-fn line_that_a_smaller_unit_hides_is_left_out() {
+fn line_that_had_no_effect_is_left_out() {
     let file = [("server.properties", "log.retention.hours=720\nlog.retention.ms=1000\n")];
     let of_file = convert(&with_files("kafka-server-start.sh /in/server.properties", &file), &[]);
     assert_eq!(of_file.settings()["properties"]["all"], json!({"log.retention.ms": "1000"}));
 
     let of_variable = convert(&with_variable(FORMER, "KAFKA_LOG_RETENTION_MS", "1000"), &[]);
     assert!(!of_variable.kafka().to_string().contains("RETENTION_HOURS"));
-    of_variable.assert_notes(&["log.retention.hours is left out"]);
+    of_variable.assert_notes(&["do not read it: log.retention.hours"]);
+
+    let controllers = FORMER.rsplit_once("---\n").unwrap().1.replace("orders", "meta").replace(",broker", "");
+    let brokers = changed(&[("controller,broker", "broker"), ("\"720\"", "\"48\"")]);
+    let brokers = with_variable(&brokers, "KAFKA_UNCLEAN_LEADER_ELECTION_ENABLE", "true");
+    let of_roles = convert(&format!("{brokers}---\n{controllers}"), &[]);
+    assert!(!of_roles.text.contains("UNCLEAN") && !of_roles.text.contains("\"720\""), "{}", of_roles.text);
+    of_roles.assert_notes(&["do not read it: log.retention.hours", "do not read it: unclean.leader.election.enable"]);
 }
 
 #[test]

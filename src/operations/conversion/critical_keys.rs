@@ -1,13 +1,11 @@
 //! The keys whose values must not be guessed, and which of two values is the safer one.
 
 use crate::cluster;
-use crate::cluster::AUTHORIZER_KEY;
+use crate::cluster::{AUTHORIZER_KEY, PropertyLine, PropertyOrigin};
+use crate::kafka::MIN_INSYNC_REPLICAS;
 
 const OPEN_ACCESS: &str = "allow.everyone.if.no.acl.found";
 const TIERED_STORAGE: &str = "remote.log.storage.system.enable";
-
-/// `Long.MAX_VALUE`, the default of the intervals for flushing and of the longest delay of compaction.
-const NEVER: &str = "9223372036854775807";
 
 /// Whether the key decides the fate of records, their place, or who may read them.
 pub(super) fn is_critical(key: &str) -> bool {
@@ -22,42 +20,37 @@ pub(super) fn is_directory(key: &str) -> bool {
 
 /// Kafka's default for a critical key in its smallest unit, as far as this number of brokers can meet it.
 pub(super) fn default_value(key: &str, brokers: u32) -> String {
-    if let Some((_, default)) = cluster::RETENTION_DEFAULTS.iter().find(|(known, _)| *known == key) {
-        return (*default).to_owned();
-    }
-    match key {
-        "default.replication.factor" | "min.insync.replicas" => "1".to_owned(),
-        _ if key.ends_with(".replication.factor") => brokers.min(3).to_string(),
-        _ if key.ends_with(".min.isr") => if brokers >= 3 { "2" } else { "1" }.to_owned(),
-        _ if key.ends_with(".ms") || key.ends_with(".messages") => NEVER.to_owned(),
-        "log.cleaner.enable" => "true".to_owned(),
-        AUTHORIZER_KEY => String::new(),
-        _ => "false".to_owned(),
+    let default = cluster::kafka_default(key).unwrap_or(if key == AUTHORIZER_KEY { "" } else { "false" });
+    match default.parse::<u32>() {
+        Ok(factor) if key.ends_with(".replication.factor") => factor.min(brokers).to_string(),
+        _ if key.ends_with(".min.isr") && brokers < 3 => "1".to_owned(),
+        _ => default.to_owned(),
     }
 }
 
 /// Whether `value` keeps at least as much as `other`, on at least as many of the `brokers`, and opens no access. `key` and
 /// the values have the smallest unit.
 pub(super) fn is_as_safe(key: &str, value: &str, other: &str, brokers: u32) -> bool {
-    let numbers = value.parse::<i64>().ok().zip(other.parse::<i64>().ok());
-    if key.ends_with(".replication.factor") || key.ends_with(".min.isr") || key == "min.insync.replicas" {
-        return numbers.is_some_and(|(value, other)| (other..=brokers.into()).contains(&value));
+    let counts_replicas =
+        key.ends_with(".replication.factor") || key.ends_with(".min.isr") || key == MIN_INSYNC_REPLICAS;
+    if counts_replicas && !value.parse().is_ok_and(|count: u32| count <= brokers) {
+        return false;
     }
-    if cluster::is_same_value(value, other) {
-        return true;
-    }
+    let line = |value| PropertyLine::new(key, value, PropertyOrigin::Default);
     match key {
-        cluster::CLEANUP_POLICY => {
-            let is_valid = value.split(',').all(|policy| ["delete", "compact"].contains(&policy.trim()));
-            is_valid && !cluster::keeps_less(key, value, other)
-        }
-        _ if cluster::is_retention(key) => numbers.is_some() && !cluster::keeps_less(key, value, other),
-        _ if key.starts_with("log.flush.") => numbers.is_some_and(|(value, other)| value <= other),
-        "log.cleaner.max.compaction.lag.ms" => numbers.is_some_and(|(value, other)| value >= other),
+        _ if cluster::is_same_value(value, other) => true,
         // Without a class, everybody may do everything.
         AUTHORIZER_KEY => other.is_empty() && value.contains('.'),
-        OPEN_ACCESS | "unclean.leader.election.enable" => value.eq_ignore_ascii_case("false"),
+        OPEN_ACCESS => value.eq_ignore_ascii_case("false"),
         TIERED_STORAGE => value.eq_ignore_ascii_case("true"),
-        _ => false,
+        // These change when compaction deletes records, which `protects_less` does not compare.
+        "log.cleaner.enable" | "log.cleaner.max.compaction.lag.ms" => false,
+        _ => is_comparable(value) && is_comparable(other) && !cluster::protects_less(&line(value), &line(other)),
     }
+}
+
+/// A placeholder of a template, or the reference to a config provider, may stand for any value.
+fn is_comparable(value: &str) -> bool {
+    let is_known = |word: &str| ["delete", "compact", "true", "false"].contains(&word.trim().to_lowercase().as_str());
+    value.parse::<i64>().is_ok() || value.split(',').all(is_known)
 }

@@ -74,11 +74,17 @@ impl<'a> FormerPool<'a> {
         let release = release(image, profile, options).map_err(|cause| refusal(Reason::KafkaVersionUnknown, cause));
         let roles = roles(object_name(set), &config, options).map_err(|cause| refusal(Reason::ManifestInvalid, cause));
         let is_own_image = known_profile(image).is_none();
-        let is_broker = roles.as_ref().ok().is_none_or(|roles| roles.is_broker());
+        let likely_roles = roles.clone().unwrap_or(ProcessRoles::Combined);
 
         let mut disks = PodDisks::find(set, container, profile);
-        let choice =
-            PropertyChoice { config: &config, profile, is_own_image, is_broker, brokers, disks: disks.as_ref() };
+        let choice = PropertyChoice {
+            config: &config,
+            profile,
+            is_own_image,
+            roles: likely_roles,
+            brokers,
+            disks: disks.as_ref(),
+        };
         let properties = choice.resolve();
         let mut others = Vec::new();
         if let Some(disks) = &mut disks {

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::base::reporting::quoted;
 use crate::cluster;
-use crate::cluster::{AUTHORIZER_KEY, ImageProfile};
+use crate::cluster::{AUTHORIZER_KEY, ImageProfile, ProcessRoles};
 use crate::operations::conversion::critical_keys::{default_value, is_as_safe, is_critical, is_directory};
 use crate::operations::conversion::disks::PodDisks;
 use crate::operations::conversion::file_objects::NamedValue;
@@ -27,8 +27,8 @@ pub(super) struct FormerProperties {
     pub unread: Vec<String>,
     /// The keys for which the former Kafka may have had another value.
     pub doubtful: Vec<String>,
-    /// The keys that are left out because they had no effect, although they would keep more.
-    pub hidden: Vec<String>,
+    /// The critical keys that are left out because they had no effect. A new cluster refuses such lines.
+    pub dead_keys: BTreeSet<String>,
     pub log_dirs: Option<String>,
     pub metadata_log_dir: Option<String>,
     /// Why the file is refused.
@@ -40,7 +40,7 @@ pub(super) struct PropertyChoice<'a> {
     pub config: &'a FormerConfig,
     pub profile: ImageProfile,
     pub is_own_image: bool,
-    pub is_broker: bool,
+    pub roles: ProcessRoles,
     /// Of the whole cluster.
     pub brokers: u32,
     pub disks: Option<&'a PodDisks<'a>>,
@@ -53,10 +53,6 @@ type KeyStatements<'s> = [&'s PropertyStatement];
 /// `logs.dir`, which Kafka does not read.
 const OBSOLETE_PREFIXES: [&str; 6] =
     ["listener.name.", "sasl.", "ssl.", "early.start.listeners", "zookeeper.", "logs.dir"];
-
-/// The active controller stores these for all brokers (KIP-966), or creates topics with them (`ControllerServer`).
-pub(super) const SHARED_WITH_CONTROLLERS: [&str; 3] =
-    ["min.insync.replicas", "default.replication.factor", "num.partitions"];
 
 impl FormerProperties {
     /// The properties that the new Kafka gets.
@@ -76,6 +72,11 @@ impl FormerProperties {
             // An empty class means no authorizer. The new cluster then has the standard one, as without the key.
             self.carried.push(property.clone());
         }
+    }
+
+    fn leave_out(&mut self, dead: &PropertyStatement) {
+        self.dead_keys.insert(dead.key().to_owned());
+        self.dead_variables.extend(dead.variable.clone());
     }
 
     fn add_harmless(&mut self, key: &str, all: &KeyStatements<'_>) {
@@ -112,7 +113,9 @@ impl PropertyChoice<'_> {
         for (key, all) in by_key.iter().filter(|(key, _)| is_directory(key) || !is_replaced(key)) {
             if !is_critical(key) {
                 properties.add_harmless(key, all);
-            } else if self.is_broker || is_read_by_controllers(key) {
+            } else if cluster::decides_fate_of_records(key) && !cluster::is_read_by(key, self.roles) {
+                all.iter().for_each(|one| properties.leave_out(one));
+            } else {
                 let cause = self.add_critical(&mut properties, key, all).err();
                 properties.causes.extend(cause);
             }
@@ -163,10 +166,7 @@ impl PropertyChoice<'_> {
                 },
             };
 
-            for hidden in rest.iter().filter(|one| self.is_safer(one, chosen)) {
-                properties.hidden.push(hidden.key().to_owned());
-                properties.dead_variables.extend(hidden.variable.clone());
-            }
+            rest.iter().filter(|one| self.is_safer(one, chosen)).for_each(|hidden| properties.leave_out(hidden));
             if !is_directory(&key) {
                 properties.take(chosen);
                 return Ok(());
@@ -278,11 +278,6 @@ impl PropertyChoice<'_> {
 
 pub(super) fn is_replaced(key: &str) -> bool {
     cluster::key_rejection(key).is_some() || OBSOLETE_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
-}
-
-/// A dedicated controller has no partitions.
-fn is_read_by_controllers(key: &str) -> bool {
-    !cluster::decides_fate_of_records(key) || SHARED_WITH_CONTROLLERS.contains(&key) || key.starts_with("unclean.")
 }
 
 fn variable_for<'s>(key: &str, all: &KeyStatements<'s>) -> Option<&'s PropertyStatement> {

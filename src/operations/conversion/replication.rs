@@ -4,8 +4,10 @@ use crate::kafka::MIN_INSYNC_REPLICAS;
 use crate::operations::conversion::changes::ManifestChanges;
 use crate::operations::conversion::file_objects::NamedValue;
 use crate::operations::conversion::former_pool::FormerPool;
-use crate::operations::conversion::properties::SHARED_WITH_CONTROLLERS;
 use crate::operations::conversion::statements::is_kafka_key;
+
+/// The active controller stores these for all brokers (KIP-966), or creates topics with them (`ControllerServer`).
+const SHARED_WITH_CONTROLLERS: [&str; 3] = [MIN_INSYNC_REPLICAS, "default.replication.factor", "num.partitions"];
 
 /// Adds to the pools' properties. The first pool has brokers.
 pub(super) fn complete(pools: &mut [FormerPool<'_>]) {

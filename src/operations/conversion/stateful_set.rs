@@ -290,9 +290,12 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
         let keys = properties.doubtful.join(", ");
         warn(Concern::Records, format!("check {keys}: a script or file may have given the former Kafka other values"));
     }
-    if !properties.hidden.is_empty() {
-        let keys = properties.hidden.join(", ");
-        warn(Concern::Records, format!("{keys} is left out, because the same key in a smaller unit has overridden it"));
+    if !properties.dead_keys.is_empty() {
+        let keys = Vec::from_iter(properties.dead_keys.iter().map(String::as_str)).join(", ");
+        warn(
+            Concern::Records,
+            format!("left out, because a smaller unit hides it or these roles do not read it: {keys}"),
+        );
     }
     for file in &config.guessed_files {
         let file = file.display();
