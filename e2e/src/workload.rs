@@ -16,7 +16,7 @@ use jiff::Timestamp;
 
 use crate::cluster::TestCluster;
 use crate::cluster::node::TestNode;
-use crate::process::{ChildProcess, append_to};
+use crate::process::{ChildProcess, append_to, output_of};
 use crate::wait;
 
 pub const TOPIC: &str = "load";
@@ -35,7 +35,7 @@ impl ClientIdentities {
         let identities = Self { folder: cluster.folder.clone() };
         cluster.create_other_cluster("clients")?;
         cluster.create_other_cluster("next")?;
-        let trust = identities.ca_folder("clients").join("ca.crt");
+        let trust = identities.cross_sign_clients_ca(cluster)?;
         cluster.edit_settings(|text| {
             format!(
                 "{text}    trust: [\"{}\"]\nsuperUsers: [\"User:CN=clients-node\", \"User:CN=demo-node\"]\n",
@@ -43,6 +43,25 @@ impl ClientIdentities {
             )
         })?;
         Ok(identities)
+    }
+
+    /// `init` refuses a new cluster that trusts an unrelated CA. So the nodes' first CA signs that of the clients. The
+    /// result is a trust anchor of its own, and so outlasts a rotation.
+    fn cross_sign_clients_ca(&self, cluster: &TestCluster) -> Result<PathBuf> {
+        let of_nodes = self.folder.join("ca");
+        if !of_nodes.exists() {
+            cluster.create_other_cluster("first")?;
+            fs::rename(self.ca_folder("first"), &of_nodes)?;
+        }
+
+        let signed = self.folder.join("clients-ca.crt");
+        let mut openssl = Command::new("openssl");
+        openssl
+            .args(["x509", "-preserve_dates", "-set_serial", "1", "-in"])
+            .arg(self.ca_folder("clients").join("ca.crt"));
+        openssl.arg("-CA").arg(of_nodes.join("ca.crt")).arg("-CAkey").arg(of_nodes.join("ca.key"));
+        output_of(openssl.arg("-out").arg(&signed))?;
+        Ok(signed)
     }
 
     /// Writes the properties of the clients. The CA of the nodes and the `client.properties` of a broker must exist.

@@ -31,7 +31,7 @@ pub use install::{
 pub use leaf_spec::LeafSpec;
 pub use listener_tls::ListenerTls;
 pub use node_jitter::NodeJitter;
-pub use node_trust::node_trust_warnings;
+pub use node_trust::{node_trust_warnings, unrelated_anchor};
 pub use preflight::{expiry_warning, preflight};
 pub use renewal::{RenewalState, step_renewal};
 pub use renewal_task::{

@@ -4,14 +4,16 @@
 //! is one on every listener.
 
 use std::collections::BTreeMap;
+use std::slice;
 
 use crate::base::{Finding, Reason};
 use crate::certificates::bundle::CertificateBundle;
 use crate::certificates::truststore_check::subject_or_fingerprint;
 use crate::cluster::{
-    Authorizer, CertificateConfig, ClientAuth, Cluster, ConfiguredSource, Listener, PropertyLine, SecurityProtocol,
-    demoted_principals, has_own_builder,
+    Authorizer, CertificateConfig, Cluster, ConfiguredSource, Listener, PropertyLine, demoted_principals,
+    has_own_builder,
 };
+use crate::pki;
 use crate::pki::Certificate;
 
 /// `lines` are the properties of this node, and `bundles` has its certificates by their names.
@@ -26,7 +28,7 @@ pub fn node_trust_warnings(
     let node_bundles = of_nodes.iter().filter_map(|certificate| bundles.get(certificate.name.as_str()));
     let node_anchors: Vec<&Certificate> = node_bundles.flat_map(|bundle| bundle.anchors()).collect();
     let mut warnings = Vec::new();
-    for listener in cluster.listeners.iter().filter(|listener| takes_super_users_by_subject(listener)) {
+    for listener in cluster.listeners.iter().filter(|listener| listener.takes_super_users_by_subject()) {
         let Some(certificate) = cluster.certificate(listener) else { continue };
         let Some(bundle) = bundles.get(certificate.name.as_str()) else { continue };
         // The installed anchors of two such certificates differ only during a CA rotation.
@@ -49,10 +51,14 @@ pub fn node_trust_warnings(
     warnings
 }
 
-fn takes_super_users_by_subject(listener: &Listener) -> bool {
-    listener.security_protocol == SecurityProtocol::Ssl
-        && listener.client_auth != ClientAuth::None
-        && listener.allows_super_users
+/// The first CA of `named` that is not the leaf's issuer, above it, or below one of these. Only names are compared, because
+/// a renewed CA may have another key.
+pub fn unrelated_anchor<'a>(bundle: &CertificateBundle, named: &'a [Certificate]) -> Option<&'a Certificate> {
+    let known = [bundle.intermediates(), bundle.anchors()].concat();
+    let with_roots = |certificate: &Certificate| pki::with_roots(slice::from_ref(certificate), &known);
+    let own = with_roots(bundle.leaf());
+    let is_related = |ca: &Certificate| own.iter().any(|one| one.names_as_issuer(ca) || one.issuer() == ca.issuer());
+    named.iter().find(|anchor| !with_roots(anchor).iter().any(is_related))
 }
 
 fn anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -> Option<Finding> {

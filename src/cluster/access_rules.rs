@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
+use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_rights::ClientRight;
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::ClientAuth;
@@ -19,6 +20,20 @@ use crate::cluster::settings::Authorizer;
 pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 
 pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
+
+/// What both refusals of a further CA in the nodes' `trust` advise.
+pub const LISTENER_FOR_OTHER_CAS: &str =
+    "a listener of its own for the clients of that CA, as COMPANY in docs/how-to/other-clients.md#clients-of-other-cas";
+
+/// The certificates of which each trust anchor can issue the nodes' super user.
+pub fn super_user_certificates(cluster: &Cluster) -> Vec<&CertificateConfig> {
+    if cluster.authorizer == Authorizer::None {
+        return Vec::new();
+    }
+    let listeners = cluster.listeners.iter().filter(|one| one.is_between_nodes() && one.takes_super_users_by_subject());
+    let used = Vec::from_iter(listeners.filter_map(|listener| cluster.certificate(listener)));
+    cluster.certificates.values().filter(|certificate| used.contains(certificate)).collect()
+}
 
 pub(crate) fn access_warnings(cluster: &Cluster, user_lines: &[PropertyLine]) -> Vec<Finding> {
     let ineffective = ineffective_right(cluster, user_lines).or_else(|| foreign_principal(cluster, user_lines));

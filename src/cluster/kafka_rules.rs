@@ -163,7 +163,11 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
     // kraftlet sets this key for every release, in case that the image is newer.
     let is_precaution =
         |line: &PropertyLine| line.origin == PropertyOrigin::Default && line.key.ends_with(".jwt.validator.class");
-    lines.iter().filter(move |line| !is_precaution(line)).filter_map(move |line| {
+    // kraftlet reads this key also before Kafka 4.4.
+    let is_waiver = move |line: &PropertyLine| {
+        !version.is_at_least(4, 4) && line.key.ends_with("sasl.oauthbearer.allow.unverified.issuer")
+    };
+    lines.iter().filter(move |line| !is_precaution(line) && !is_waiver(line)).filter_map(move |line| {
         let mut effect = effect_of_unknown_listener(&line.key, &listeners)
             .unwrap_or_else(|| kafka::config_line_effect(version, &line.key, &line.value));
         if effect == ConfigLineEffect::Unknown && is_misspelt_for_records(&line.key, &effect) {

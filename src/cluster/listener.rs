@@ -115,6 +115,13 @@ impl Listener {
         self.serves.contains(&ListenerPeer::Clients)
     }
 
+    /// Whether each CA that it trusts can issue the certificate of a super user.
+    pub fn takes_super_users_by_subject(&self) -> bool {
+        self.security_protocol == SecurityProtocol::Ssl
+            && self.client_auth != ClientAuth::None
+            && self.allows_super_users
+    }
+
     /// `listener.name.<name in lower case>.<key>` (ListenerName.configPrefix, which is case-sensitive).
     pub fn property_key(&self, key: &str) -> String {
         format!("listener.name.{}.{key}", self.name.to_lowercase())

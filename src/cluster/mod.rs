@@ -37,6 +37,7 @@ mod kafka_rules;
 mod property_check;
 mod broker_retention;
 mod value_rules;
+mod plain_handler;
 mod password_references;
 mod security_rules;
 mod token_rules;
@@ -55,8 +56,8 @@ mod pool_size;
 mod change;
 
 pub use accepted_loss::AcceptedLoss;
-pub use access_rules::{broker_lines, ineffective_right};
 pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
+pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{
@@ -103,9 +104,10 @@ pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warning, pool_token_defects};
 pub use parse::{max_memory_bytes, parse_known_settings, parse_settings, settings_schema};
 pub use password_references::{
-    has_provider, is_login_of_cluster, is_placeholder, placeholder_findings, placeholders_of_other_roles,
-    referenced_passwords,
+    has_provider, is_login_of_cluster, is_login_of_nodes, is_placeholder, placeholder_finding, placeholder_findings,
+    placeholders_of_other_roles, referenced_passwords,
 };
+pub use plain_handler::PLAIN_HANDLER;
 pub use plugin_clients::{UnreloadedClient, unreloaded_clients};
 pub(crate) use pool::DEFAULT_NODE_ID_COUNT;
 pub use pool::{Pool, ProcessRoles};
@@ -115,7 +117,7 @@ pub use principal_mapping::{
 };
 pub use property_check::{UNKNOWN_VALUE, UnseenInputs, property_warning};
 pub use property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER, is_secret};
-pub(crate) use property_keys::{key_rejection, origin_of_value};
+pub(crate) use property_keys::{key_rejection, origin_of_value, references_in};
 pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, property_differences, without_passwords};
 pub(crate) use property_readers::is_read_by;
 pub use property_readers::misplaced_properties;
@@ -141,6 +143,6 @@ pub use ssl_engine::{
     BUILT_IN_JAR, ENGINE_CLASS, REPORT_FOLDER, is_engine_configured, jar_path, report_folder, report_path,
 };
 pub use template::{Template, TemplateError, TemplateVariable};
-pub use token_rules::JWKS_KEY;
+pub use token_rules::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION, JWKS_KEY};
 pub use topology_rules::design_warnings;
 pub use typography::stray_character;

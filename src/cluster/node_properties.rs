@@ -10,6 +10,7 @@ use crate::base::{Finding, HasReason, Reason, Severity};
 use crate::cluster::dead_lines::{DeadLine, dead_lines_of_node};
 use crate::cluster::derived_properties::RenderContext;
 use crate::cluster::kafka_rules::MAX_LINES_OUTSIDE_POD;
+use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
 use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_refusal, property_warning};
@@ -18,8 +19,8 @@ use crate::cluster::property_line::PropertyLine;
 use crate::cluster::server_properties::ServerProperties;
 use crate::cluster::template::TemplateError;
 use crate::cluster::{
-    access_rules, derived_properties, kafka_rules, plugin_clients, principal_mapping, property_readers, security_rules,
-    server_properties, token_rules, topology_rules, value_rules,
+    access_rules, derived_properties, kafka_rules, plain_handler, plugin_clients, principal_mapping, property_readers,
+    security_rules, server_properties, token_rules, topology_rules, value_rules,
 };
 use crate::kafka;
 
@@ -109,18 +110,25 @@ pub(crate) fn new_cluster_warning(dead: &DeadLine) -> String {
     format!("{INIT_WILL_REFUSE}in a new cluster, {}", dead.message)
 }
 
-/// Why `init` would refuse the first pod of a pool, or close a login, unless one of its files has another line.
+/// Why `init` would refuse the first pod of a pool, or close a login, unless one of its files has another line. A login
+/// that the pool did not have `before` may stay closed.
 pub(crate) fn pool_refusals(
     cluster: &Cluster,
+    before: &Cluster,
     pool: &Pool,
     namespace: &str,
     variable_lines: Vec<PropertyLine>,
 ) -> Vec<String> {
     let refuse = |message: &str| format!("init would refuse the next pod: {message}");
+    let is_new = |name: &str| {
+        let had_tokens =
+            before.listener(name).is_some_and(|one| one.sasl_mechanisms.contains(&SaslMechanism::OauthBearer));
+        !had_tokens || before.pool(&pool.stateful_set).is_none()
+    };
     match check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties) {
         Some(Ok(checked)) => {
             let refusals = checked.findings.iter().filter(|one| one.is_refusal()).map(|one| refuse(&one.message));
-            refusals.chain(token_rules::token_defects(cluster.kafka_version, &checked.properties)).collect()
+            refusals.chain(token_rules::token_defects(cluster.kafka_version, &checked.properties, is_new)).collect()
         }
         Some(Err(error)) => vec![refuse(&error.to_string())],
         None => Vec::new(),
@@ -135,7 +143,9 @@ pub(crate) fn pool_token_defects(
     variable_lines: Vec<PropertyLine>,
 ) -> Vec<String> {
     let checked = check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties).and_then(Result::ok);
-    checked.map_or_else(Vec::new, |checked| token_rules::token_defects(cluster.kafka_version, &checked.properties))
+    checked.map_or_else(Vec::new, |checked| {
+        token_rules::token_defects(cluster.kafka_version, &checked.properties, |_| false)
+    })
 }
 
 /// `None` if the pool has no node, or too many lines.
@@ -176,6 +186,8 @@ fn merged_properties(
     let super_users = derived_properties::super_users(cluster);
     lines.extend(principal_mapping::mapping_lines(cluster, context.node, &super_users, &user_lines));
     lines.extend(plugin_clients::tiered_storage_lines(cluster, context, &user_lines));
-    lines.extend(token_rules::default_lines(cluster, &[lines.as_slice(), &user_lines].concat()));
+    let all = [lines.as_slice(), &user_lines].concat();
+    lines.extend(token_rules::default_lines(cluster, &all));
+    lines.extend(plain_handler::default_lines(cluster, context.node, &all));
     Ok(server_properties::merge_properties(context.run_folder, lines, user_lines))
 }

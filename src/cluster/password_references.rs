@@ -9,6 +9,7 @@ use crate::base::{Finding, Reason};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
+use crate::cluster::plain_handler::{JAAS_KEY, PLAIN_HANDLER, VALIDATOR_KEY};
 use crate::cluster::property_check::property_warning;
 use crate::cluster::property_keys::references_in;
 use crate::kafka::JaasEntry;
@@ -25,13 +26,15 @@ pub struct ReferencedPassword<'a> {
 }
 
 /// A warning for each property with such a user.
-pub(super) fn password_reference_findings<'a>(properties: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Finding> {
+pub(super) fn password_reference_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (key, value) in properties {
         if !referenced_passwords(key, value).is_empty() {
+            let is_checked = properties.get(key.replace(JAAS_KEY, VALIDATOR_KEY).as_str()) == Some(&PLAIN_HANDLER);
+            let effect = if is_checked { "that user cannot log in" } else { "anybody can log in with its text" };
             let message = format!(
-                "{key} has a reference as a user's password; if Kafka cannot resolve it, anybody can log in with its \
-                 text; want the whole JAAS line from a Secret: docs/how-to/sasl.md#plain"
+                "{key} has a reference as a user's password; if Kafka cannot resolve it, {effect}; want the whole JAAS \
+                 line from a Secret: docs/how-to/sasl.md#plain"
             );
             findings.push(property_warning(Reason::PasswordIsReference, &message));
         }
@@ -65,7 +68,7 @@ pub fn placeholders_of_other_roles(cluster: &Cluster, own: &BTreeMap<&str, &str>
     findings
 }
 
-fn placeholder_finding(key: &str, user: &str) -> Finding {
+pub fn placeholder_finding(key: &str, user: &str) -> Finding {
     let message = format!(
         "{key}: the password of User:{user} is a placeholder, so anybody can log in with its text; want a real password, \
          or its config provider in the properties"
@@ -73,12 +76,14 @@ fn placeholder_finding(key: &str, user: &str) -> Finding {
     property_warning(Reason::PasswordIsPlaceholder, &message)
 }
 
-/// Whether the whole password is `$(NAME)`, `${NAME}`, or a reference that no config provider resolves.
+/// Whether the whole password is `$NAME` in upper case, `$(NAME)`, `${NAME}`, or a reference that no config provider resolves.
 pub fn is_placeholder(password: &str, has_provider: impl Fn(&str) -> bool) -> bool {
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
     let between = |open: &str, close: char| password.strip_prefix(open)?.strip_suffix(close);
 
-    let Some(inner) = between("${", '}') else { return between("$(", ')').is_some_and(is_name) };
+    let Some(inner) = between("${", '}') else {
+        return between("$(", ')').is_some_and(is_name) || is_shell_variable(password);
+    };
     match inner.split_once(':') {
         Some((provider, place)) => is_name(provider) && !place.contains('}') && !has_provider(provider),
         None => is_name(inner),
@@ -94,23 +99,26 @@ pub fn has_provider(properties: &BTreeMap<&str, &str>, name: &str) -> bool {
 
 /// Whether nodes or agents may log in as this `user` of the JAAS `line` with this `key`.
 pub fn is_login_of_cluster(cluster: &Cluster, key: &str, line: &str, user: &str) -> bool {
-    let has_key = |listener: &&Listener| listener.mechanism_key(SaslMechanism::Plain, "sasl.jaas.config") == key;
-    let Some(listener) = cluster.listeners.iter().filter(|one| one.is_between_nodes()).find(has_key) else {
-        return false;
-    };
+    let mut logins = cluster.agent.sasl.iter();
+    let is_of_agent = logins.any(|login| login.mechanism == SaslMechanism::Plain && login.username == user);
+    (is_of_agent && listener_between_nodes(cluster, key).is_some()) || is_login_of_nodes(cluster, key, line, user)
+}
 
-    let mut of_agent = cluster.agent.sasl.iter();
-    if of_agent.any(|login| login.mechanism == SaslMechanism::Plain && login.username == user) {
-        return true;
-    }
+/// The same for the nodes alone.
+pub fn is_login_of_nodes(cluster: &Cluster, key: &str, line: &str, user: &str) -> bool {
+    let Some(listener) = listener_between_nodes(cluster, key) else { return false };
     if listener.sasl_mechanisms.first() != Some(&SaslMechanism::Plain) {
         return false;
     }
 
-    // Dedicated brokers log in at a controller with a line of their own, which is unknown there.
-    let has_other_lines = listener.is_for_controllers() && cluster.pools.iter().any(|pool| !pool.roles.is_controller());
     let Ok(entry) = JaasEntry::parse(line) else { return true };
-    has_other_lines || entry.option("username").is_some_and(|name| name == user || name.contains("${"))
+    let is_own_user = entry.option("username").is_some_and(|name| name == user || name.contains("${"));
+    is_own_user || cluster.has_unknown_node_users(listener)
+}
+
+fn listener_between_nodes<'a>(cluster: &'a Cluster, jaas_key: &str) -> Option<&'a Listener> {
+    let mut listeners = cluster.listeners.iter().filter(|one| one.is_between_nodes());
+    listeners.find(|listener| listener.mechanism_key(SaslMechanism::Plain, JAAS_KEY) == jaas_key)
 }
 
 /// This does not use `JaasEntry`, because a line with unquoted references is valid only after Kafka has resolved them.
@@ -147,9 +155,17 @@ pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassw
     passwords
 }
 
-/// Kafka expands neither form. The kubelet keeps `$(NAME)` if no earlier variable has that name.
+/// Kafka expands none of these forms. The kubelet keeps `$(NAME)` if no earlier variable has that name.
 fn names_variable(password: &str) -> bool {
-    [("${", '}'), ("$(", ')')].iter().any(|(open, close)| password.starts_with(open) && password.ends_with(*close))
+    let is_between = |open: &str, close: char| password.starts_with(open) && password.ends_with(close);
+    is_between("${", '}') || is_between("$(", ')') || is_shell_variable(password)
+}
+
+/// With a lower-case letter, it is more likely a real password.
+fn is_shell_variable(password: &str) -> bool {
+    let Some(name) = password.strip_prefix('$') else { return false };
+    let is_letter = |c: char| c.is_ascii_uppercase() || c == '_';
+    name.starts_with(is_letter) && name.chars().all(|c| is_letter(c) || c.is_ascii_digit())
 }
 
 /// The value with which `text` begins, including its quotes, and the text after it.
@@ -183,10 +199,23 @@ mod tests {
     #[test]
     fn only_a_whole_variable_is_a_placeholder() {
         let check = |password| is_placeholder(password, |name| name == "dir");
-        for password in ["$(A_1)", "${a.b}", "${A:-default}", "${env:A}", "${file:/a b:c}"] {
+        for password in ["$A", "$ADMIN_2", "$(A_1)", "${a.b}", "${A:-default}", "${env:A}", "${file:/a b:c}"] {
             assert!(check(password), "{password}");
         }
-        for password in ["", "$A", "a$(B)", "$(a)b$(c)", "$(x!9#)", "${a:b}c${d:e}", "${dir:/a:b}", "${}"] {
+        for password in [
+            "",
+            "$",
+            "$ecret7x",
+            "$1A",
+            "$A!",
+            "A$B",
+            "a$(B)",
+            "$(a)b$(c)",
+            "$(x!9#)",
+            "${a:b}c${d:e}",
+            "${dir:/a:b}",
+            "${}",
+        ] {
             assert!(!check(password), "{password}");
         }
     }
@@ -198,7 +227,7 @@ mod tests {
         check("password=${f:/a:p}\n\t'user_ü@b' = 'x${env:B}'", &["'user_ü@b' = 'x${env:B}'"]);
         check(r#"user_${env:U}="${env:P}"user_b=${env:B}"#, &[r#"user_${env:U}="${env:P}""#, "user_b=${env:B}"]);
         check(r#"password="\" user_a=${env:A}" user_b="a${x}""#, &[]);
-        check(r#"user_a="${A}" user_b='$(B)' user_c="$C""#, &[r#"user_a="${A}""#, "user_b='$(B)'"]);
+        check(r#"user_a="${A}" user_b='$(B)' user_c="$c""#, &[r#"user_a="${A}""#, "user_b='$(B)'"]);
         check("${dir:/a:users}", &[]);
     }
 }

@@ -7,15 +7,13 @@ use crate::base::Reason;
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::cluster::password_references::password_reference_findings;
+use crate::cluster::plain_handler::{JAAS_KEY, PLAIN_HANDLER, VALIDATOR_KEY};
 use crate::cluster::principal_mapping::{BUILDER_KEY, RULES_KEY};
 use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warning};
 use crate::cluster::property_keys::{AUTHORIZER_KEY, STANDARD_AUTHORIZER};
 use crate::cluster::settings::Authorizer;
 use crate::cluster::{principal_mapping, property_keys};
 use crate::kafka::{JaasEntry, JaasError};
-
-pub(super) const JAAS_KEY: &str = "sasl.jaas.config";
-pub(super) const VALIDATOR_KEY: &str = "sasl.server.callback.handler.class";
 
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -25,8 +23,8 @@ const MODULES: [&str; 4] = [PLAIN_MODULE, SCRAM_MODULE, OAUTH_MODULE, KERBEROS_M
 
 pub(crate) fn check_security(check: &mut PropertyCheck<'_>) {
     let cluster = check.cluster;
-    let properties = check.lines.iter().map(|(key, line)| (*key, line.value.as_str()));
-    check.findings.extend(password_reference_findings(properties));
+    let properties = check.lines.iter().map(|(key, line)| (*key, line.value.as_str())).collect();
+    check.findings.extend(password_reference_findings(&properties));
 
     for listener in &cluster.listeners {
         let is_served =
@@ -164,7 +162,8 @@ impl PropertyCheck<'_> {
         if user.contains("${") {
             return;
         }
-        let has_own_validator = self.value(&listener.mechanism_key(mechanism, VALIDATOR_KEY)).is_some();
+        let validator = self.value(&listener.mechanism_key(mechanism, VALIDATOR_KEY));
+        let has_own_validator = validator.is_some_and(|class| !class.starts_with(PLAIN_HANDLER));
         let defect = if mechanism.is_scram() {
             let mut users = self.cluster.scram_users.iter();
             // Kafka's tools may have added the user to a running cluster.

@@ -5,9 +5,10 @@
 use crate::base::{Finding, Reason, Severity};
 use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
+use crate::cluster::plain_handler::{JAAS_KEY, VALIDATOR_KEY};
 use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warning};
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::cluster::security_rules::{JAAS_KEY, OAUTH_MODULE, VALIDATOR_KEY, is_misspelt};
+use crate::cluster::security_rules::{OAUTH_MODULE, is_misspelt};
 use crate::cluster::server_properties::ServerProperties;
 use crate::kafka::{JaasEntry, KafkaVersion};
 
@@ -22,6 +23,12 @@ const CLOSING_HANDLER: &str = "org.apache.kafka.common.security.authenticator.Sa
 
 pub const JWKS_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWT_VALIDATOR_KEY: &str = "sasl.oauthbearer.jwt.validator.class";
+
+/// The system property with the addresses that Kafka 4 may call for keys and tokens.
+pub const ALLOWED_URLS_OPTION: &str = "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=";
+
+/// The JVM's argument file with that option, in the run folder.
+pub const ALLOWED_URLS_FILE: &str = "oauthbearer.allowed.urls";
 
 /// Returns the value of a key in the properties of a node.
 type PropertyLookup<'a, 'b> = &'b dyn Fn(&str) -> Option<&'a str>;
@@ -84,23 +91,33 @@ pub(crate) fn check_tokens(check: &mut PropertyCheck<'_>) {
 }
 
 /// Why a node with only these properties would accept unsigned tokens by mistake, reject all tokens, or not start.
-pub(super) fn token_defects(version: KafkaVersion, properties: &ServerProperties) -> Vec<String> {
+///
+/// If a listener `is_new`, the keys that it lacks may come with the pods' next variables, and no client depends on it yet.
+pub(super) fn token_defects(
+    version: KafkaVersion,
+    properties: &ServerProperties,
+    is_new: impl Fn(&str) -> bool,
+) -> Vec<String> {
     let values = properties.values();
     let lookup = |key: &str| values.get(key).map(|value| value.trim());
 
-    let listeners = token_listeners(Some(version), &lookup);
+    let mut listeners = token_listeners(Some(version), &lookup);
+    listeners.retain(|listener| !is_new(listener.name) || listener.unverified_keys().is_empty());
     let findings = listeners.iter().flat_map(|listener| listener.findings(version));
     let defects = findings.filter(|finding| finding.is_refusal() || finding.reason == Reason::TokenLoginClosed);
     defects.map(|finding| finding.message).collect()
 }
 
-/// A finding for each listener that rejects all tokens, or accepts them without a signature (KIP-255).
+/// A finding for each listener that rejects all tokens, or accepts them without a signature (KIP-255) or from every
+/// issuer.
 pub(super) fn unverified_token_findings<'a>(
     release: Option<KafkaVersion>,
     value: impl Fn(&str) -> Option<&'a str>,
 ) -> Vec<Finding> {
     let listeners = token_listeners(release, &value);
-    listeners.iter().filter_map(|listener| listener.unsigned_finding().or(listener.closed_finding())).collect()
+    let finding =
+        |one: &TokenListener<'_, '_>| one.unsigned_finding().or(one.closed_finding()).or(one.issuer_finding());
+    listeners.iter().filter_map(finding).collect()
 }
 
 fn token_listeners<'a, 'b>(
@@ -125,11 +142,10 @@ fn token_listeners<'a, 'b>(
 impl<'a> TokenListener<'a, '_> {
     /// `None` if either handler would reject the nodes. Without a class for their login, they send unsigned tokens.
     fn default_handler(&self, is_login_of_nodes: bool) -> Option<&'static str> {
-        let can_verify = self.missing_keys().is_empty();
-        if is_login_of_nodes && !(can_verify && self.has_login_class()) {
-            return None;
+        if is_login_of_nodes {
+            return (self.missing_keys().is_empty() && self.has_login_class()).then_some(HANDLER);
         }
-        Some(if can_verify { HANDLER } else { CLOSING_HANDLER })
+        Some(if self.unverified_keys().is_empty() { HANDLER } else { CLOSING_HANDLER })
     }
 
     /// The messages do not name the release, so that the webhook can compare those of two releases.
@@ -162,9 +178,22 @@ impl<'a> TokenListener<'a, '_> {
         let message = format!(
             "listener {} rejects all OAUTHBEARER tokens, because it cannot verify them; want {}",
             self.name,
-            self.missing_keys().first().unwrap_or(&self.handler_key())
+            self.unverified_keys().first().unwrap_or(&self.handler_key())
         );
         Some(property_warning(Reason::TokenLoginClosed, &message))
+    }
+
+    /// Tenants of one provider may share its keys. Kafka 4.4 does not start without an issuer.
+    fn issuer_finding(&self) -> Option<Finding> {
+        if self.is_at_least(4, 4) || !matches!(self.jwt_validator()?, JwtValidator::Default | JwtValidator::Broker) {
+            return None;
+        }
+        let message = format!(
+            "listener {} accepts the OAUTHBEARER tokens of every issuer that shares the keys; want {}",
+            self.name,
+            self.missing_claim("issuer")?
+        );
+        Some(property_warning(Reason::TokenIssuerUnverified, &message))
     }
 
     fn unsigned_finding(&self) -> Option<Finding> {
@@ -216,14 +245,34 @@ impl<'a> TokenListener<'a, '_> {
             wants.push(self.key(JWKS_KEY));
         }
         // CVE-2026-110952.
-        for claim in ["audience", "issuer"] {
-            let key = format!("sasl.oauthbearer.expected.{claim}");
-            let waiver = self.value(&format!("sasl.oauthbearer.allow.unverified.{claim}")).unwrap_or("false");
-            if self.is_at_least(4, 4) && self.value(&key).is_none() && waiver.eq_ignore_ascii_case("false") {
-                wants.push(self.key(&key));
-            }
+        if self.is_at_least(4, 4) {
+            wants.extend(["audience", "issuer"].into_iter().filter_map(|claim| self.missing_claim(claim)));
         }
         wants
+    }
+
+    /// The same for a handler that kraftlet supplies, which needs an issuer on every release.
+    fn unverified_keys(&self) -> Vec<String> {
+        let mut wants = self.missing_keys();
+        if !self.is_at_least(4, 4) {
+            wants.extend(self.missing_claim("issuer"));
+        }
+        wants
+    }
+
+    /// The key for the expected value of a claim, if it is neither set nor waived.
+    fn missing_claim(&self, claim: &str) -> Option<String> {
+        let key = format!("sasl.oauthbearer.expected.{claim}");
+        let waiver = self.value(&format!("sasl.oauthbearer.allow.unverified.{claim}"));
+        // Kafka 4.4 checks the value, which may be a reference. Earlier releases ignore it.
+        let is_waived = waiver.is_some_and(|value| {
+            if self.is_at_least(4, 4) {
+                !value.eq_ignore_ascii_case("false")
+            } else {
+                value.eq_ignore_ascii_case("true")
+            }
+        });
+        (self.value(&key).is_none() && !is_waived).then(|| self.key(&key))
     }
 
     fn has_unsecured_handler(&self) -> bool {

@@ -5,7 +5,7 @@
 use crate::base::disk::DiskStep;
 use crate::base::yaml::YamlNode;
 use crate::cluster;
-use crate::cluster::{PropertyLine, SECRETS_FILE};
+use crate::cluster::{ALLOWED_URLS_FILE, PropertyLine, SECRETS_FILE};
 use crate::node::{ACCEPTED_SETTINGS_FILE, AcceptedSettings, NodeInputs};
 
 /// All containers of the pod may read a file without passwords.
@@ -22,6 +22,12 @@ pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode) -> Vec<DiskSt
     let mut steps = vec![accepted_settings_step(inputs, settings)];
     steps.extend(property_file_steps(inputs));
     steps.extend(tool_steps(inputs));
+    // Options from a Secret may have passwords.
+    steps.push(DiskStep::replace(
+        inputs.run_folder.join(ALLOWED_URLS_FILE),
+        inputs.jvm_arguments.clone(),
+        SECRETS_MODE,
+    ));
     for (name, content) in cluster::console_log_files(&inputs.log_levels) {
         steps.push(DiskStep::replace(inputs.run_folder.join(name), content, PROPERTIES_MODE));
     }

@@ -13,7 +13,7 @@ use crate::inject::injection_request::AttachRequest;
 use crate::inject::kafka_output::{LOG_VOLUME, TMP_VOLUME};
 use crate::inject::mount::AgentMounts;
 use crate::inject::pod_user::PodUser;
-use crate::inject::{agent_resources, mount};
+use crate::inject::{agent_resources, mount, variable_copies};
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
     CERTIFICATE_ANNOTATION, CLUSTER_ANNOTATION, CONFIG_MAP_VARIABLE, HOST_IP_VARIABLE, IMAGE_PROFILE_VARIABLE,
@@ -303,6 +303,9 @@ fn managed_variables(kafka: &KafkaContainer<'_>, cluster: &Cluster, config: &Inj
     let mut of_kafka = cluster::used_by_init(kafka.list("env"), profile);
     of_kafka.retain(|one| text(one, "name").is_some_and(|name| !has_named(&env, name)));
     env.extend(of_kafka.into_iter().cloned());
+    if cluster.init_needs_all_variables() {
+        env.extend(variable_copies::copies(kafka, &env));
+    }
     env
 }
 

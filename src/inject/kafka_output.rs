@@ -22,7 +22,7 @@ pub(crate) const TMP_VOLUME: &str = "kraftlet-tmp";
 const LOG_DIR: &str = "LOG_DIR";
 
 /// Gives Kafka writable folders and makes it log to the console, except for what the pod configures itself.
-pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &str, key_urls: &[String]) {
+pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &str, needs_allowed_urls: bool) {
     let mut volumes = Vec::new();
     let is_read_only = kafka.container.pointer("/securityContext/readOnlyRootFilesystem") == Some(&Value::Bool(true));
     // The libraries for zstd and snappy unpack their native code there when the first such batch arrives.
@@ -35,7 +35,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
 
     let profile = kafka.known_profile();
     let logs_to_console = profile.is_some_and(|profile| needs_console_log(kafka, profile));
-    let has_console_log = server_options::add(kafka, run_folder, logs_to_console, key_urls);
+    let has_console_log = server_options::add(kafka, run_folder, logs_to_console, needs_allowed_urls);
     let levels = LEVEL_VARIABLES.into_iter().find(|name| has_named(kafka.list("env"), name));
     if !has_console_log && let Some(variable) = levels {
         kafka.patch.warnings.push(format!(

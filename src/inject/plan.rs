@@ -11,7 +11,7 @@ use crate::inject::mount::AgentMounts;
 use crate::inject::pod_user::PodUser;
 use crate::inject::volume_lists::VOLUMES_WITHOUT_BACKUP;
 use crate::inject::{
-    agent_containers, injection_request, kafka_changes, kafka_output, mesh, mount, repair, token_keys, volume_lists,
+    agent_containers, injection_request, kafka_changes, kafka_output, mesh, mount, repair, volume_lists,
 };
 use crate::kafka::KafkaVersion;
 use crate::kubernetes::{
@@ -93,8 +93,7 @@ pub fn manage(pod: &Value, set: ControllingOwner<'_>, cluster: &Cluster, config:
 
     // Kafka's container: its command, its log, its probe and its preStop hook.
     kafka_changes::manage(&mut kafka, cluster)?;
-    let key_urls = token_keys::unlisted_urls(pod, &kafka, cluster, pool);
-    kafka_output::add(&mut kafka, user, &cluster.templates.run_folder.to_string(), &key_urls);
+    kafka_output::add(&mut kafka, user, &cluster.templates.run_folder.to_string(), cluster.needs_allowed_urls());
     kafka_changes::add_probe_and_hook(&mut kafka, &cluster.agent, grace);
 
     let containers = agent_containers::init_and_sidecar(&kafka, cluster, mounts, &kafka_mounts, config)?;

@@ -93,6 +93,7 @@ impl RemovalPlan {
             self.removed.push(format!("{at}/command"));
         }
         self.operations.extend(server_options::restore_exporter(kafka, run_folder));
+        self.operations.extend(server_options::restore_own_arguments(kafka, run_folder));
         self.restore_variables(kafka, run_folder);
     }
 

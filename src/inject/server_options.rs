@@ -3,13 +3,13 @@
 use serde_json::{Value, json};
 
 use crate::cluster;
-use crate::inject::token_keys::{ALLOWED_URLS_OPTION, allowing_option};
+use crate::cluster::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION};
 use crate::kubernetes::{has_named, position_of_named, text};
 use crate::manifest::{KafkaContainer, PatchOperation};
 
 /// kafka-server-start.sh passes these arguments on, and the JVM gets its options after those of `KAFKA_LOG4J_OPTS`.
 /// That variable would also apply to Kafka's tools in the container, and mix their log with their output.
-const EXTRA_ARGS: &str = "EXTRA_ARGS";
+pub(super) const EXTRA_ARGS: &str = "EXTRA_ARGS";
 
 /// The default of [`EXTRA_ARGS`] without `-loggc`. That log grows to 1.1 GB, and above a limit for ephemeral storage
 /// the kubelet evicts a pod without calling the webhook. Brokers that have started together get there together.
@@ -19,10 +19,10 @@ const SERVER_ARGUMENTS: &str = "-name kafkaServer";
 const MARKER_OPTION: &str = "-Dkraftlet.injected=true";
 
 /// The options for the server and for all tools (kafka-run-class.sh).
-const KAFKA_OPTS: &str = "KAFKA_OPTS";
+pub(super) const KAFKA_OPTS: &str = "KAFKA_OPTS";
 
 /// In bytes. It is from the downward API, so it follows a change of the limit after the injection.
-const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
+pub(super) const MEMORY_LIMIT: &str = "KRAFTLET_MEMORY_LIMIT";
 
 /// Java before 21.0.10 takes the machine's memory for the container's if the kernel lacks cgroup v1 (JDK-8347811).
 const MEMORY_OPTION: &str = "-XX:MaxRAM=$(KRAFTLET_MEMORY_LIMIT)";
@@ -37,34 +37,39 @@ pub const DNS_CACHE_OPTION: &str = "-Dsun.net.inetaddr.ttl=3";
 /// Where users put system properties.
 const OPTION_VARIABLES: [&str; 4] = [KAFKA_OPTS, "KAFKA_JVM_PERFORMANCE_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
 
-/// `key_urls` are the addresses of keys for OAuth that the JVM must allow. Returns whether Kafka then has a configuration
-/// of log4j that `init` writes.
+/// Returns whether Kafka then has a configuration of log4j that `init` writes.
 pub(crate) fn add(
     kafka: &mut KafkaContainer<'_>,
     run_folder: &str,
     logs_to_console: bool,
-    key_urls: &[String],
+    needs_allowed_urls: bool,
 ) -> bool {
     let was_selected = has_option(kafka, &format!("{run_folder}/log4j"));
-    // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them.
-    let may_have_own = has_named(kafka.list("env"), EXTRA_ARGS) || !kafka.list("envFrom").is_empty();
-    let for_keys = if may_have_own { None } else { allowing_option(kafka, key_urls) };
-    if for_keys.is_none() && !key_urls.is_empty() {
-        kafka.patch.warnings.push(format!(
-            "Kafka will not start with {}; want {ALLOWED_URLS_OPTION}<that address> in the variable KAFKA_OPTS",
-            cluster::JWKS_KEY
-        ));
-    }
-    if may_have_own {
+    let file = needs_allowed_urls.then(|| argument_file(run_folder));
+    if has_named(kafka.list("env"), EXTRA_ARGS) {
+        if let Some(file) = &file {
+            append_to_own_arguments(kafka, file);
+        }
         return was_selected;
     }
 
-    let mut options = Vec::from_iter(for_keys.as_deref());
+    // Admission does not see the names in `envFrom`, and a variable of `env` would replace one of them. Only the argument
+    // file makes up for that.
+    if !kafka.list("envFrom").is_empty() {
+        if let Some(file) = &file {
+            let value = format!("{SERVER_ARGUMENTS} {MARKER_OPTION} {file}");
+            kafka.patch.push(&kafka.pointer, "env", json!({"name": EXTRA_ARGS, "value": value}));
+        }
+        return was_selected;
+    }
+
+    let mut options = Vec::new();
     if !may_set_dns_cache(kafka) {
         options.push(DNS_CACHE_OPTION);
     }
     options.extend(add_memory_limit(kafka));
     options.extend(take_exporter(kafka));
+    options.extend(file.as_deref());
 
     let first = if logs_to_console { cluster::console_log_options(run_folder) } else { MARKER_OPTION.to_owned() };
     let value = format!("{SERVER_ARGUMENTS} {first} {}", options.join(" "));
@@ -90,6 +95,13 @@ pub(crate) fn restore_exporter(kafka: &KafkaContainer<'_>, run_folder: &str) -> 
     Some(PatchOperation { path: format!("{pointer}/value"), value: json!(value.trim_start()) })
 }
 
+/// The operation that removes the argument file from an [`EXTRA_ARGS`] of the user.
+pub(crate) fn restore_own_arguments(kafka: &KafkaContainer<'_>, run_folder: &str) -> Option<PatchOperation> {
+    let (pointer, value) = find_variable(kafka, EXTRA_ARGS)?;
+    let own = value.strip_suffix(&argument_file(run_folder))?;
+    Some(PatchOperation { path: format!("{pointer}/value"), value: json!(own.trim_end()) })
+}
+
 /// The kubelet replaces only references to earlier variables, and the JVM does not start with the reference itself.
 pub(crate) fn define_limit_before_use(variables: &mut Vec<Value>) {
     let limit = position_of_named(variables, MEMORY_LIMIT);
@@ -99,6 +111,22 @@ pub(crate) fn define_limit_before_use(variables: &mut Vec<Value>) {
     {
         let moved = variables.remove(limit);
         variables.insert(arguments, moved);
+    }
+}
+
+/// The JVM reads further arguments from this file, which `init` writes.
+fn argument_file(run_folder: &str) -> String {
+    format!("@{run_folder}/{ALLOWED_URLS_FILE}")
+}
+
+fn append_to_own_arguments(kafka: &mut KafkaContainer<'_>, file: &str) {
+    match find_variable(kafka, EXTRA_ARGS) {
+        Some((_, value)) if value.contains(file) => {}
+        Some((pointer, value)) => kafka.patch.set(&pointer, "value", json!(format!("{value} {file}").trim_start())),
+        None => kafka.patch.warnings.push(format!(
+            "container {}: {EXTRA_ARGS} has a valueFrom, and Kafka will not start with OAuth unless that value ends with {file}",
+            kafka.name
+        )),
     }
 }
 
@@ -155,6 +183,8 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
     let may_be_moved = find_variable(kafka, KAFKA_OPTS).is_some();
     let is_injected = options.iter().all(|option| {
         [DNS_CACHE_OPTION, MEMORY_OPTION].contains(option)
+            || *option == argument_file(run_folder)
+            // Manifests that 0.9.0 has injected have it.
             || option.starts_with(ALLOWED_URLS_OPTION)
             || (may_be_moved && is_exporter(option))
     });

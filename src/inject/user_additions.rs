@@ -8,7 +8,7 @@ use crate::certificates::SIGNER_CA;
 use crate::inject::pod_user::ID_KEYS;
 use crate::inject::repair::{contains_injected, identity};
 use crate::inject::{agent_containers, mesh, server_options};
-use crate::kubernetes::{RESOURCES_ANNOTATION, annotation, has_named, list, text};
+use crate::kubernetes::{COPY_PREFIX, RESOURCES_ANNOTATION, annotation, has_named, list, text};
 use crate::manifest::KafkaContainer;
 
 /// Adds the additions in `earlier` to `fresh`. Both are the same container of the agent.
@@ -78,7 +78,7 @@ fn added_variables<'a>(fresh: &Value, earlier: &'a Value) -> Vec<&'a Value> {
         // The earlier CA remains if the new injection has none.
         SIGNER_CA => needs_signer,
         _ if name.starts_with(agent_containers::LOGIN_VARIABLE_PREFIX) => !had_login,
-        _ => !agent_containers::DERIVED_VARIABLES.contains(&name),
+        _ => !agent_containers::DERIVED_VARIABLES.contains(&name) && !name.starts_with(COPY_PREFIX),
     };
     list(Some(earlier), "env").iter().filter(|one| text(one, "name").is_some_and(is_added)).collect()
 }

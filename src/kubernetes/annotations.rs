@@ -35,6 +35,12 @@ pub const IMAGE_RELEASE_VARIABLE: &str = "KRAFTLET_IMAGE_RELEASE";
 /// Set if Kafka's command declares config providers with `--override`, which the agent does not see.
 pub const OWN_PROVIDERS_VARIABLE: &str = "KRAFTLET_OWN_PROVIDERS";
 
+/// Begins the name of the agent's copy of a variable of Kafka's container.
+pub const COPY_PREFIX: &str = "KRAFTLET_COPY_OF_";
+
+/// Beside those copies: the command of Kafka's container, if it is not the start script.
+pub const COMMAND_COPY_VARIABLE: &str = "KRAFTLET_COPY_OF_KAFKA_COMMAND";
+
 /// For `kraftlet sidecar`: `runFolder` of the settings, if it is not the default.
 pub const RUN_FOLDER_VARIABLE: &str = "KRAFTLET_RUN_FOLDER";
 

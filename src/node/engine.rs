@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::base::disk::DiskStep;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster;
-use crate::cluster::BUILT_IN_JAR;
+use crate::cluster::{BUILT_IN_JAR, PLAIN_HANDLER};
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 
@@ -42,6 +42,14 @@ pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<Di
                       set neither to use the built-in jar";
         CommandError::new(Exit::ActionRequired, error.reason(), format!("{}; {advice}", error_chain(&error)))
     })?;
+
+    // A jar has the names of its classes in plain text.
+    let needs_handler = inputs.server_properties.lines.iter().any(|line| line.value.starts_with(PLAIN_HANDLER));
+    if needs_handler && !String::from_utf8_lossy(&jar).contains(&PLAIN_HANDLER.replace('.', "/")) {
+        let message =
+            format!("the given jar lacks {PLAIN_HANDLER}; want that of kraftlet engine-jar, or the built-in one");
+        return Err(CommandError::new(Exit::ActionRequired, Reason::EngineJarInvalid, message));
+    }
     Ok(vec![
         DiskStep::CreateDir { path: cluster::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },
         DiskStep::replace(cluster::jar_path(&inputs.run_folder), jar, JAR_MODE),

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::base::{Finding, Reason};
 use crate::certificates;
-use crate::certificates::CertificateBundle;
-use crate::cluster::{Authorizer, QuorumVoters, placeholders_of_other_roles};
+use crate::certificates::{CertificateBundle, subject_or_fingerprint};
+use crate::cluster::{
+    Authorizer, LISTENER_FOR_OTHER_CAS, QuorumVoters, placeholders_of_other_roles, super_user_certificates,
+};
 use crate::node::certificates::CheckedCertificate;
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
@@ -52,7 +54,8 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
     CommandError::from_messages(Exit::Usage, refusals).map_or(Ok(()), Err)
 }
 
-/// Refuses to create a cluster whose nodes trust a CA above their issuer, unless the settings name it in `trust`.
+/// Refuses to create a cluster whose nodes trust a CA above their issuer, unless the settings name it in `trust`, or a CA
+/// in `trust` that is unrelated to their issuer.
 pub fn check_first_trust(
     inputs: &NodeInputs,
     plan: &StoragePlan,
@@ -67,7 +70,29 @@ pub fn check_first_trust(
     let warnings = certificates::node_trust_warnings(&inputs.cluster, &inputs.server_properties.lines, &bundles);
 
     let roots = warnings.iter().filter(|warning| warning.reason == Reason::TrustAnchorAboveIssuer);
-    CommandError::from_messages(Exit::Usage, roots.map(refusal_of_new_cluster).collect()).map_or(Ok(()), Err)
+    let unrelated = unrelated_anchors(inputs, checked);
+    let refusals = roots.chain(&unrelated).map(refusal_of_new_cluster);
+    CommandError::from_messages(Exit::Usage, refusals.collect()).map_or(Ok(()), Err)
+}
+
+fn unrelated_anchors(NodeInputs { cluster, node, .. }: &NodeInputs, checked: &[CheckedCertificate]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for config in super_user_certificates(cluster).into_iter().filter(|one| cluster.certificates_of(node).contains(one))
+    {
+        let unrelated = match checked.iter().find(|one| one.name == config.name) {
+            Some(one) => certificates::unrelated_anchor(&one.bundle, &one.named_anchors).map(subject_or_fingerprint),
+            // Its local CA does not exist yet.
+            None => config.trust_anchor_files.first().map(|file| file.display().to_string()),
+        };
+        let Some(unrelated) = unrelated else { continue };
+        let message = format!(
+            "certificates.{}.trust: {unrelated} is unrelated to the nodes' issuer, and could issue their super user; want \
+             {LISTENER_FOR_OTHER_CAS}",
+            config.name
+        );
+        findings.push(Finding::warning(Reason::SuperUsersFromOtherCa, message));
+    }
+    findings
 }
 
 /// The issuer stays, because the chain may not have it.

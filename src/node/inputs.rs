@@ -18,6 +18,7 @@ use crate::cluster::{
 };
 use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
 use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, OWN_PROVIDERS_VARIABLE, PodMetadata};
+use crate::node::allowed_urls::jvm_arguments;
 use crate::node::password_file::{password_warning, read_password, read_store_password};
 use crate::node::plain_users::omit_users_without_password;
 use crate::pki::StorePassword;
@@ -72,6 +73,8 @@ pub struct NodeInputs {
     pub ineffective_variables: Option<String>,
     /// The loggers and levels that the variables set; empty if `init` has written these before.
     pub log_levels: Vec<(String, String)>,
+    /// The content of the JVM's argument file; empty if `init` has written it before.
+    pub jvm_arguments: String,
     /// The release of Kafka's image, if it is older than that of the settings, or newer than kraftlet knows.
     pub image_release: Option<KafkaVersion>,
     /// Whether the cluster has run with its CA, so that the signer must not give it another one.
@@ -124,6 +127,7 @@ pub(crate) fn with_written_properties(
         warnings: Vec::new(),
         ineffective_variables: None,
         log_levels: Vec::new(),
+        jvm_arguments: String::new(),
         image_release: None,
         needs_existing_ca: true,
         ca_revisions: CaRevisions::default(),
@@ -186,6 +190,7 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
         warnings,
         ineffective_variables: cluster::variables_without_effect(&pod.environment, pod.image_profile),
         log_levels: cluster::log_levels(&pod.environment),
+        jvm_arguments: jvm_arguments(&server_properties, &pod.environment),
         image_release: args.image_release,
         needs_existing_ca: false,
         ca_revisions: CaRevisions::default(),
@@ -261,7 +266,7 @@ pub fn server_properties(
     let of_files = Vec::from_iter(lines.iter().filter(|line| matches!(line.origin, PropertyOrigin::File(_))).cloned());
     let of_other_roles = lines.extract_if(.., |line| !line.is_for(node.pool.roles)).collect();
     let has_unseen_providers = pod.environment.contains_key(OWN_PROVIDERS_VARIABLE);
-    let omissions = folder.map(|_| omit_users_without_password(cluster, &mut lines, has_unseen_providers));
+    let omissions = folder.map(|_| omit_users_without_password(cluster, &mut lines, &pod.environment));
 
     let mut checked = cluster::node_properties(cluster, &context, lines, unseen)?;
     checked.properties = checked.properties.with_other_roles(of_other_roles);

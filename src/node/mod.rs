@@ -2,7 +2,9 @@
 
 mod accepted_settings;
 mod password_file;
+mod references;
 mod plain_users;
+mod allowed_urls;
 mod inputs;
 mod present_settings;
 mod store_files;

@@ -1,25 +1,28 @@
 //! Removes SASL/PLAIN users whose password is a placeholder or refers to nothing, so that its text admits no client.
-//!
-//! This file does I/O.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::collections::BTreeMap;
 
 use crate::base::{Finding, Reason};
+use crate::cluster;
 use crate::cluster::{Cluster, PropertyLine, ServerProperties, property_warning};
-use crate::{cluster, kafka};
+use crate::kubernetes::OWN_PROVIDERS_VARIABLE;
+use crate::node::references::{ReferenceResolver, ReferenceTarget};
 
-/// Returns a warning for each removed user. `lines` have increasing precedence. With `has_unseen_providers`, Kafka's
-/// command declares config providers.
+/// Returns a warning for each removed user, and for a user of the nodes without a password. `lines` have increasing
+/// precedence.
 pub(super) fn omit_users_without_password(
     cluster: &Cluster,
     lines: &mut [PropertyLine],
-    has_unseen_providers: bool,
+    environment: &BTreeMap<String, String>,
 ) -> Vec<Finding> {
     let properties = ServerProperties::of_user(lines.to_vec());
     let values = properties.values();
+    let has_unseen_providers = environment.contains_key(OWN_PROVIDERS_VARIABLE);
     let may_have_provider = |name: &str| has_unseen_providers || cluster::has_provider(&values, name);
+    let resolver =
+        ReferenceResolver { properties: &values, environment, has_all_variables: cluster.init_needs_all_variables() };
+    let is_missing =
+        |(provider, place): &(&str, &str)| matches!(resolver.resolve(provider, place), ReferenceTarget::Missing);
 
     let mut warnings = Vec::new();
     for line in lines {
@@ -29,12 +32,18 @@ pub(super) fn omit_users_without_password(
 
         let mut value = line.value.clone();
         for password in cluster::referenced_passwords(&line.key, &line.value).into_iter().rev() {
-            let cause = if password.references.iter().any(|(provider, place)| is_absent(&properties, provider, place)) {
-                "missing"
-            } else if cluster::is_placeholder(password.text, may_have_provider)
-                && !cluster::is_login_of_cluster(cluster, &line.key, &line.value, password.user)
-            {
+            let is_placeholder = cluster::is_placeholder(password.text, may_have_provider);
+            let cause = if is_placeholder {
+                if cluster::is_login_of_cluster(cluster, &line.key, &line.value, password.user) {
+                    continue;
+                }
                 "a placeholder that nothing has replaced"
+            } else if password.references.iter().any(is_missing) {
+                if cluster::is_login_of_nodes(cluster, &line.key, &line.value, password.user) {
+                    warnings.push(cluster::placeholder_finding(&line.key, password.user));
+                    continue;
+                }
+                "missing"
             } else {
                 continue;
             };
@@ -45,28 +54,4 @@ pub(super) fn omit_users_without_password(
         line.value = value;
     }
     warnings
-}
-
-/// False if it cannot be known here: Kafka's container may have other mounts, variables and permissions.
-fn is_absent(properties: &ServerProperties, provider: &str, place: &str) -> bool {
-    let Some(class) = properties.line_in_use(&format!("config.providers.{provider}.class")) else { return false };
-    let Some((path, key)) = place.split_once(':') else { return false };
-    match class.value.trim().strip_prefix("org.apache.kafka.common.config.provider.") {
-        Some("DirectoryConfigProvider") => folder_lacks(Path::new(path), key),
-        Some("FileConfigProvider") => file_lacks(Path::new(path), key),
-        _ => false,
-    }
-}
-
-fn folder_lacks(folder: &Path, key: &str) -> bool {
-    let (Ok(metadata), Ok(entries)) = (folder.metadata(), fs::read_dir(folder)) else { return false };
-
-    // If its files are mounted one by one (`subPath`), Kafka may have more of them.
-    let is_one_mount = entries.flatten().all(|entry| entry.metadata().is_ok_and(|file| file.dev() == metadata.dev()));
-    is_one_mount && matches!(folder.join(key).try_exists(), Ok(false))
-}
-
-fn file_lacks(file: &Path, key: &str) -> bool {
-    let pairs = cluster::read_file(file).and_then(|bytes| kafka::parse_properties(&bytes));
-    pairs.is_ok_and(|pairs| pairs.iter().all(|(found, _)| found != key))
 }

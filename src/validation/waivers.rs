@@ -16,7 +16,8 @@ use crate::kubernetes::ACCEPT_ANNOTATION;
 pub(super) enum Waiver {
     /// The new ConfigMap lists the reason in `kraftlet.dev/accept`.
     Annotation,
-    /// Only the new ConfigMap lists it. An annotation that was left behind must not admit the next loss of records.
+    /// Only the new ConfigMap lists it. An annotation that was left behind must not admit the next loss of records,
+    /// or the next CA.
     NewAnnotation,
     /// The old ConfigMap lists it. The revert of an accepted commit also removes its annotation.
     FormerAnnotation,
@@ -38,18 +39,18 @@ impl Waiver {
     pub(super) fn reasons(self) -> &'static [Reason] {
         use Reason::{
             ChangeNeedsStages, LogDirsChanged, NodeIdsChanged, NodeNotDrained, OtherClientsAffected, PropertiesInvalid,
-            PropertiesUnused, QuorumTypeChanged, RetentionDropped, VotersChanged,
+            PropertiesUnused, QuorumTypeChanged, RetentionDropped, SuperUsersFromOtherCa, VotersChanged,
         };
         match self {
             // The settings do not show all that can make these safe. A property file of the pods may replace an invalid line.
             Self::Annotation       => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, PropertiesInvalid, QuorumTypeChanged],
-            Self::NewAnnotation    => &[PropertiesUnused, RetentionDropped],
+            Self::NewAnnotation    => &[PropertiesUnused, RetentionDropped, SuperUsersFromOtherCa],
             Self::FormerAnnotation => &[ChangeNeedsStages],
             // Not the retention, which the agents change without a restart.
-            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, VotersChanged],
+            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, SuperUsersFromOtherCa, VotersChanged],
             Self::RevertOfReplicas => &[VotersChanged],
             Self::RunningPods      => &[ChangeNeedsStages],
-            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, RetentionDropped],
+            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, RetentionDropped, SuperUsersFromOtherCa],
         }
     }
 

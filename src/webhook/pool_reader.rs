@@ -50,7 +50,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
         let [old_values, new_values] = config_maps.map(|map| annotation(map, RETENTION_VALUES_ANNOTATION));
         let has_same_pools =
             now.pools.iter().all(|pool| before.pool(&pool.stateful_set).is_some_and(|old| old.roles == pool.roles));
-        if before.properties.by_name() == now.properties.by_name() && old_values == new_values && has_same_pools {
+        let has_same_properties = before.properties.by_name() == now.properties.by_name() && old_values == new_values;
+        let has_same_rights = before.rights.entries.keys().eq(now.rights.entries.keys());
+        if has_same_properties && has_same_pools && has_same_rights {
             return Ok(PoolVariables::new());
         }
 

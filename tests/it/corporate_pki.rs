@@ -122,6 +122,46 @@ fn new_cluster_trusts_a_root_only_if_trust_names_it() {
 }
 
 #[test]
+fn new_cluster_trusts_no_unrelated_ca() {
+    let [root, issuing, next, company] = ["root", "issuing", "next", "company"].map(|name| TestCa::root(name, |_| {}));
+    let issuer = root.sign(&issuing.params, &issuing.key);
+    let refusal = ["CN=company is unrelated", "COMPANY in docs/how-to/other-clients.md", "[SuperUsersFromOtherCa]"];
+
+    for (further, settings, code, want) in [
+        (company.pem.clone(), "", 64, &refusal[..]),
+        (company.sign(&next.params, &next.key), "", 64, &refusal[1..]),
+        (company.pem.clone(), "superUsers: ['User:CN=demo-node']", 64, &refusal),
+        (company.pem.clone(), "authorizer: none", 0, &[]),
+        (root.sign(&next.params, &next.key), "", 0, &[]),
+    ] {
+        let node = MountedNode::new();
+        node.mount_leaf(&issuing, &issuer, |_| {});
+        node.add_settings(settings);
+        let file = node.0.path("trust.pem");
+        node.0.edit("    source:", &format!("    trust: [{}]\n    source:", file.display()));
+        fs::write(&file, format!("{issuer}{further}")).unwrap();
+        assert_exit(&node.init_trusting(&root.pem), code, want);
+        assert_eq!(node.0.files("pods").is_empty(), code != 0);
+
+        // A node that has run still starts.
+        fs::write(&file, &issuer).unwrap();
+        assert_exit(&node.init_trusting(&root.pem), 0, &[]);
+        fs::write(&file, format!("{issuer}{further}")).unwrap();
+        assert_exit(&node.init_trusting(&root.pem), 0, &[]);
+        assert!(node.trusts(&further));
+    }
+}
+
+#[test]
+fn new_local_ca_is_unrelated_to_every_other() {
+    let cluster = LocalCluster::new(&["--replicas", "1"]);
+    fs::write(cluster.path("trust.pem"), TestCa::root("company", |_| {}).pem).unwrap();
+    cluster.edit("  node:\n", &format!("  node:\n    trust: [{}]\n", cluster.path("trust.pem").display()));
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["[SuperUsersFromOtherCa]"]);
+    assert!(!cluster.path("ca").exists());
+}
+
+#[test]
 fn next_issuer_does_not_bring_the_root_back() {
     let [root, first, next] = ["root", "first", "next"].map(|name| TestCa::root(name, |_| {}));
     let issuers = [&first, &next].map(|ca| root.sign(&ca.params, &ca.key));
@@ -229,6 +269,7 @@ fn truststore_that_the_agent_cannot_read_is_refused() {
     let node = MountedNode::new();
     let root = TestCa::root("root", |_| {});
     node.mount_leaf(&root, "", |_| {});
+    node.add_settings("authorizer: none");
     let padding = CustomExtension::from_oid_content(&[1, 2, 3], vec![0; 60_000]);
     let large_ca = |_| TestCa::root("large", |params| params.custom_extensions = vec![padding.clone()]).pem;
     let half = || (0..7).map(large_ca).collect::<String>();

@@ -7,6 +7,7 @@ mod support;
 mod formation_record;
 mod formed_mark;
 mod from_git;
+mod allowed_urls;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]

@@ -6,7 +6,6 @@ use kraftlet::{inject, manifest, validation};
 use serde_json::{Value, json};
 
 use crate::support::changed_manifests::changed;
-use crate::support::injected_manifests::{injected, replaced};
 
 const POD_SPEC: &str = "      containers:\n";
 const CONTAINER: &str = "        env:\n";
@@ -355,25 +354,4 @@ fn template_that_inject_does_not_know_is_reported() {
             check_inject(&manifest, &["inject does not know this kind of template"]);
         }
     }
-}
-
-#[test]
-fn address_of_oauth_keys_must_be_allowed_in_the_jvm() {
-    let url = "https://idp.example.com/keys";
-    let settings = format!("    properties: {{all: {{sasl.oauthbearer.jwks.endpoint.url: '{url}'}}}}");
-    let manifest = with(&[(SETTINGS, &settings)]);
-    check(&manifest, &[]);
-    let result = injected(&manifest);
-    assert!(result.contains(&format!(" -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url} ")), "{result}");
-    let moved = injected(&replaced(&result, &format!("'{url}'"), "'https://idp.example.com/new'"));
-    assert!(moved.contains("urls=https://idp.example.com/new ") && !moved.contains(url), "{moved}");
-    let own_arguments = manifest.replace(CONTAINER, &format!("{CONTAINER}        - {{name: EXTRA_ARGS, value: ''}}\n"));
-    check(&own_arguments, &["want -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="]);
-
-    let of_other = format!("-Xmx256m -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}/old");
-    check(&manifest.replace("-Xmx256m", &of_other), &["Kafka will not start"]);
-    check(
-        &manifest.replace("-Xmx256m", &format!("-Xmx256m -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")),
-        &[],
-    );
 }

@@ -29,6 +29,7 @@ fn a_second_init_changes_nothing() {
             "run/kafka",
             "run/log4j.properties",
             "run/log4j2.properties",
+            "run/oauthbearer.allowed.urls",
             "run/revocations.json",
             "run/revoked.txt",
             "run/server.properties",

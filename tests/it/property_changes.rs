@@ -244,9 +244,17 @@ async fn change_may_not_leave_tokens_unverified() {
     let keys = "sasl.oauthbearer.jwks.endpoint.url: 'file:/keys'";
     let claims = "sasl.oauthbearer.expected.issuer: a, sasl.oauthbearer.expected.audience: b";
 
-    assert_refused("", &settings("4.4.0", &[]), "rejects all OAUTHBEARER tokens").await;
-    assert_acceptable("", &settings("4.4.0", &[]), "PropertiesInvalid").await;
+    // The keys of a new listener may be in variables or files.
+    commit("", &settings("4.4.0", &[])).await.unwrap();
+    commit("", &settings("4.4.0", &[handler])).await.unwrap();
     commit("", &settings("4.4.0", &[keys, claims])).await.unwrap();
+    assert_refused("", &settings("4.4.0", &[keys, claims, &format!("{handler}s")]), "does not start").await;
+
+    for (release, rest) in [("4.4.0", &[][..]), ("3.9.2", &[keys])] {
+        let working = settings(release, &[keys, claims]);
+        assert_refused(&working, &settings(release, rest), "rejects all OAUTHBEARER tokens").await;
+        assert_acceptable(&working, &settings(release, rest), "PropertiesInvalid").await;
+    }
     commit("", &settings("4.4.0", &[unsecured])).await.unwrap();
 
     assert_refused(&settings("4.1.1", &[handler, keys]), &settings("4.1.1", &[handler]), "accepts unsigned").await;
@@ -258,6 +266,19 @@ async fn change_may_not_leave_tokens_unverified() {
 }
 
 #[tokio::test]
+async fn last_acl_stays_if_a_variable_allows_everyone() {
+    let objects = FakeApiObjects::default();
+    let mut set = example("StatefulSet");
+    set["spec"]["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND", "value": "true"}]);
+    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", set);
+
+    let old = config_map("clients: {allow: [{principal: 'User:CN=a', consume: [a]}]}");
+    let refusal = update_beside(&objects, "configmaps", &old, &config_map("")).await.unwrap_err();
+    assert!(refusal.contains("is open to all"), "{refusal}");
+}
+
+#[tokio::test]
 async fn variable_with_the_keys_for_tokens_may_not_go() {
     let objects = FakeApiObjects::default();
     let settings = "kafkaVersion: 4.3.1\nlisteners: [{name: CONTROLLER, port: 9093, for: [controllers]}, \
@@ -266,7 +287,8 @@ async fn variable_with_the_keys_for_tokens_may_not_go() {
     objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(settings));
     let (mut with_keys, mut without) = (set_with_variable(), set_with_variable());
     let keys = json!({"name": "KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL", "value": "file:/keys"});
-    with_keys["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap().push(keys);
+    let issuer = json!({"name": "KAFKA_SASL_OAUTHBEARER_EXPECTED_ISSUER", "value": "a"});
+    with_keys["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap().extend([keys, issuer]);
 
     update_beside(&objects, "statefulsets", &without, &with_keys).await.unwrap();
     let refusal = update_beside(&objects, "statefulsets", &with_keys, &without).await.unwrap_err();

@@ -284,7 +284,16 @@ fn token_listener_gets_the_classes_that_users_omit() {
     let named = format!("{KEYS}listener.name.client.{HANDLER}=");
 
     for (release, lines, want_handler, has_validator) in [
-        ("3.9.2", KEYS.to_owned(), of_kafka, true),
+        ("3.9.2", format!("{KEYS}sasl.oauthbearer.expected.issuer=a"), of_kafka, true),
+        ("3.9.2", format!("{KEYS}sasl.oauthbearer.allow.unverified.issuer=true"), of_kafka, true),
+        ("3.9.2", format!("{KEYS}sasl.oauthbearer.allow.unverified.issuer=no"), closing, false),
+        ("3.9.2", KEYS.to_owned(), closing, false),
+        (
+            "4.3.1",
+            format!("{KEYS}sasl.oauthbearer.expected.issuer=\nsasl.oauthbearer.expected.audience=b"),
+            closing,
+            false,
+        ),
         ("4.1.1", format!("{named}@{of_kafka}"), of_kafka, true),
         // Kafka ignores the class without the mechanism in its key.
         ("4.4.0", format!("{KEYS}{CLAIMS}listener.name.client.sasl.server.callback.handler.class=a.B"), of_kafka, true),
@@ -312,7 +321,7 @@ fn unsigned_tokens_need_the_name_of_the_unsecured_handler() {
     cluster.edit("formed: false", "formed: true");
 
     let handler = format!("listener.name.client.{HANDLER}=@.OAuthBearerValidatorCallbackHandler\n");
-    for lines in [handler, format!("{KEYS}sasl.oauthbearer.jwt.validator.class=@.DefaultJwtValidator")] {
+    for lines in [handler, format!("{KEYS}{CLAIMS}sasl.oauthbearer.jwt.validator.class=@.DefaultJwtValidator")] {
         assert_exit(&restart_with(&cluster, &lines), 64, &["anybody can log in", "[UnsignedTokensAccepted]"]);
     }
 
@@ -335,6 +344,72 @@ fn token_login_of_the_nodes_is_refused_and_not_closed() {
 }
 
 #[test]
+fn missing_issuer_of_a_named_handler_fails_only_doctor() {
+    let handler = format!("{KEYS}listener.name.client.{HANDLER}=@.OAuthBearerValidatorCallbackHandler\n");
+    let of_nodes = format!("{KEYS}listener.name.internal.oauthbearer.sasl.login.callback.handler.class=a.Login");
+    for (between_nodes, lines, want) in [
+        (TLS, handler.clone(), json!("critical")),
+        (&sasl("OAUTHBEARER"), of_nodes, json!("critical")),
+        (TLS, format!("{handler}{CLAIMS}"), Value::Null),
+        (TLS, format!("{handler}sasl.oauthbearer.allow.unverified.issuer=true"), Value::Null),
+        (TLS, format!("{KEYS}listener.name.client.{HANDLER}=a.Own"), Value::Null),
+    ] {
+        let cluster = cluster_with(&listeners(between_nodes, &sasl("OAUTHBEARER")), "");
+        cluster.edit("kafkaVersion: 4.4.0", "kafkaVersion: 3.9.2");
+        assert_exit(&restart_with(&cluster, &lines), 0, &[]);
+        assert_eq!(severity_in_doctor(&cluster, "TokenIssuerUnverified"), want, "{lines}");
+    }
+}
+
+#[test]
+fn referenced_passwords_get_the_handler_of_the_jar() {
+    let key = "listener.name.client.plain.sasl";
+    let reference = format!(r#"{key}.jaas.config={PLAIN} user_a="${{p:a}}";"#);
+    let ours = "dev.kraftlet.sasl.PlainHandler";
+    for (reload, lines, want) in [
+        ("engine", reference.clone(), ours),
+        ("engine", format!("{key}.jaas.config=${{p:line}}"), ours),
+        ("engine", String::new(), ours),
+        ("engine", format!(r#"{key}.jaas.config={PLAIN} user_a="hunter2";"#), ""),
+        ("engine", format!("{reference}\n{key}.server.callback.handler.class=a.Own"), "a.Own"),
+        ("adminApi", reference.clone(), ""),
+    ] {
+        let cluster = cluster_with(&format!("{}reload: {reload}\n", listeners(TLS, &sasl("PLAIN"))), "");
+        assert_exit(
+            &restart_with(&cluster, &format!("config.providers=p\nconfig.providers.p.class=a.B\n{lines}")),
+            0,
+            &[],
+        );
+        assert_eq!(written(&cluster, "plain.sasl.server.callback.handler.class"), want, "{reload} {lines}");
+
+        fs::write(cluster.path("old.jar"), b"PK\x03\x04").unwrap();
+        let with_old_jar = cluster.run(&["init", "--engine-jar", "old.jar"], &[POD_VARIABLE]);
+        assert_eq!(text(&with_old_jar.stderr).contains("[EngineJarInvalid]"), want == ours, "{reload} {lines}");
+    }
+}
+
+#[test]
+fn without_the_jar_a_missing_variable_omits_its_user() {
+    let settings = format!("{}reload: adminApi\n", listeners(&sasl("PLAIN"), TLS));
+    let lines = format!(
+        "config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
+         listener.name.internal.plain.sasl.jaas.config={PLAIN} username=\"node\" password=\"${{env:N}}\" \
+         user_node=\"${{env:N}}\" user_a=\"${{env:A}}\";"
+    );
+    let cluster = cluster_with(&settings, &lines);
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["User:node", "[PasswordIsPlaceholder]"]);
+
+    for (variable, is_kept) in
+        [("N", false), ("A", true), ("KRAFTLET_COPY_OF_A", true), ("KRAFTLET_COPY_OF_KAFKA_COMMAND", true)]
+    {
+        assert_exit(&cluster.init(&[POD_VARIABLE, (variable, "hunter2")]), 0, &[]);
+        let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
+        assert!(written.contains("user_node") && !written.contains("hunter2"), "{written}");
+        assert_eq!(written.contains("user_a"), is_kept, "{variable}");
+    }
+}
+
+#[test]
 fn user_with_a_placeholder_is_omitted() {
     let cluster = cluster_with(&listeners(TLS, &sasl("PLAIN")), "");
     let provider = "config.providers=env\nconfig.providers.env.class=a.B\n";
@@ -342,6 +417,8 @@ fn user_with_a_placeholder_is_omitted() {
     for (more, password, is_omitted) in [
         ("", "$(ADMIN_PASSWORD)", true),
         ("", "${ADMIN_PASSWORD}", true),
+        ("", "$ADMIN_PASSWORD", true),
+        ("", "$ecret7x", false),
         ("", "${env:ADMIN_PASSWORD}", true),
         ("config.providers=env\n", "${env:ADMIN_PASSWORD}", true),
         (provider, "${env:ADMIN_PASSWORD}", false),
@@ -532,7 +609,7 @@ fn user_is_omitted_if_its_password_is_seen_to_be_missing() {
         assert_exit(&output, 0, &[]);
 
         let printed = text(&output.stdout);
-        assert!(printed.contains("anybody can log in with its text"), "{printed}");
+        assert!(printed.contains("if Kafka cannot resolve it, that user cannot log in"), "{printed}");
         assert_eq!(printed.contains("user gone is omitted"), is_omitted, "{printed}");
 
         let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();

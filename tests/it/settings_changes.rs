@@ -88,9 +88,12 @@ pub(crate) async fn assert_refused(old: &str, new: &str, want: &str) {
 /// The step from the first to the last is refused with `want`. Each stage is admitted, and so is its revert.
 async fn assert_stages(want: &str, stages: &[&str]) {
     assert_refused(stages[0], stages.last().unwrap(), want).await;
+    // The stages have that annotation for as long as they list a file.
+    let stage =
+        |text: &str| if text.contains("trust: [/") { with_accepted_trust(config_map(text)) } else { config_map(text) };
     for pair in stages.windows(2) {
-        commit(pair[0], pair[1]).await.expect(pair[1]);
-        commit(pair[1], pair[0]).await.expect(pair[0]);
+        update(&stage(pair[0]), &stage(pair[1]), Some(true)).await.expect(pair[1]);
+        update(&stage(pair[1]), &stage(pair[0]), Some(true)).await.expect(pair[0]);
     }
 }
 
@@ -341,12 +344,16 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
     for (old, new, want) in [
         (open, &with_right("'*'"), "locks out all clients"),
         (open, &String::new(), "locks out all clients"),
+        (&with_right("a"), &open.to_owned(), "the topic \"a\" is open to all"),
+        (&with_right("a*"), &with_right("ab"), "the topic \"a*\" is open to all"),
+        (&with_right("a").replace(open, ""), &open.to_owned(), "is open to all"),
         (&with_right("a*"), &with_right("a*, b"), "the topic \"b\""),
         (&without_certificates, &anonymous, "any client of listener CLIENT"),
         ("superUsers: ['User:ANONYMOUS']", &anonymous, "any client of listener CLIENT"),
     ] {
         assert_refused(old, new, want).await;
-        commit(new, old).await.unwrap();
+        // The revert of a first ACL removes a last one.
+        assert_eq!(commit(new, old).await.is_ok(), !new.contains("allow:") && !old.contains("allow:"), "{old}");
         commit(new, &format!("{new}\nstrictProperties: true")).await.unwrap();
 
         let mut accepted = config_map(new);
@@ -355,7 +362,53 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
     }
 
     commit(&with_right("a*"), &with_right("a*, ab")).await.unwrap();
-    assert!(commit(&with_right("a"), open).await.unwrap().concat().contains("is open to all"));
+    commit(&with_right("a*, ab"), &with_right("a*")).await.unwrap();
+    commit(&with_right("a").replace("]}]", "], keepAcls: true}]"), open).await.unwrap();
+}
+
+/// Each pattern is absent, stays, or is removed. Kafka opens a topic if no ACL matches its name.
+#[tokio::test]
+async fn removal_is_refused_exactly_if_it_opens_a_topic() {
+    let patterns = ["*", "a*", "ab*", "ab"];
+    let settings = |topics: &[&str]| {
+        let entries = Vec::from_iter(topics.iter().map(|one| json!({"principal": "User:CN=a", "consume": [one]})));
+        let properties = json!({"all": {"allow.everyone.if.no.acl.found": true}});
+        json!({"properties": properties, "clients": {"allow": entries}}).to_string()
+    };
+    let has_acl = |topics: &[&str], name: &str| {
+        topics.iter().any(|one| one.strip_suffix('*').map_or(name == *one, |prefix| name.starts_with(prefix)))
+    };
+
+    for number in 0..81 {
+        let [old, new] = [1, 2].map(|least| {
+            let chosen = patterns.iter().zip([1, 3, 9, 27]).filter(|(_, place)| number / place % 3 >= least);
+            Vec::from_iter(chosen.map(|(pattern, _)| *pattern))
+        });
+        let opens = ["x", "ax", "abx", "ab"].iter().any(|name| has_acl(&old, name) && !has_acl(&new, name));
+        assert_eq!(commit(&settings(&old), &settings(&new)).await.is_err(), opens, "{old:?} to {new:?}");
+    }
+}
+
+#[tokio::test]
+async fn each_file_in_the_trust_of_the_nodes_must_be_accepted() {
+    let trust = |files: &str| format!("certificates: {{node: {{source: {{signer: {{}}}}, trust: [{files}]}}}}\n");
+    let accepted = |settings: &str| with_accepted_trust(config_map(settings));
+    assert_refused("", &trust("/a"), "COMPANY in docs/how-to/other-clients.md").await;
+    assert_refused(&trust("/a"), &trust("/b"), "kraftlet.dev/accept: SuperUsersFromOtherCa").await;
+    assert_refused(&format!("{}authorizer: none", trust("/a")), &trust("/a"), "each CA in /a").await;
+    update(&config_map(""), &accepted(&trust("/a")), Some(true)).await.unwrap();
+    update(&accepted(&trust("/a")), &accepted(&trust("/a, /b")), Some(true)).await.unwrap_err();
+
+    commit(&trust("/a, /b"), &trust("/b")).await.unwrap();
+    commit("authorizer: none", &format!("{}authorizer: none", trust("/a"))).await.unwrap();
+    let company = "name: COMPANY, port: 9096, for: [clients], certificate: company, allowSuperUsers: false";
+    let certificates = trust("/a").replace("{node", "{node: {source: {signer: {}}}, company");
+    commit(&trust(""), &(listeners(&[CONTROLLER, INTERNAL, CLIENT, company]) + &certificates)).await.unwrap();
+}
+
+fn with_accepted_trust(mut config_map: Value) -> Value {
+    config_map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "SuperUsersFromOtherCa"});
+    config_map
 }
 
 #[tokio::test]

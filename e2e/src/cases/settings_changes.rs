@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Result;
-use kraftlet::base::Finding;
+use kraftlet::base::Reason;
 use kraftlet::cluster::{SettingsUpdate, parse_settings};
 
 use crate::cluster::TestCluster;
@@ -143,7 +143,8 @@ impl<'a> ChangingCluster<'a> {
         }
         .findings();
         let claim = format!("the rules {} {edits:?}", if is_admitted { "admit" } else { "refuse" });
-        let is_refused = findings.iter().any(Finding::is_refusal);
+        // The stages accept the files that they add to `trust`.
+        let is_refused = findings.iter().any(|one| one.is_refusal() && one.reason != Reason::SuperUsersFromOtherCa);
         self.context.verify_observed(&claim, is_refused != is_admitted, format_args!("{findings:?}"))
     }
 

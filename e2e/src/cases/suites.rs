@@ -60,7 +60,6 @@ const PACKAGING: &[&str] = &[
     "source/bare-machine",
     "source/dockerfile",
     "install/",
-    "kafka/strangers",
 ];
 
 const BENCHMARKS: &[&str] =

@@ -497,10 +497,10 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Nothing.
     SourceCaChanged,
 
-    /// A listener for clients trusts a CA that the nodes do not trust. That CA can issue a certificate with the subject
-    /// of a super user.
+    /// A listener that has super users trusts another CA than the nodes' issuer. That CA can issue a certificate with the
+    /// subject of a super user.
     ///
-    /// Set `allowSuperUsers: false` on the listener: see [Clients of other CAs](../how-to/other-clients.md#clients-of-other-cas).
+    /// Trust it only on a listener with `allowSuperUsers: false`: see [Clients of other CAs](../how-to/other-clients.md#clients-of-other-cas).
     SuperUsersFromOtherCa,
 
     /// The nodes trust a CA above their issuer. Every CA below it can issue a certificate of a node.

@@ -37,7 +37,7 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Correct the user name or the password file that the settings name.
     CredentialsInvalid,
 
-    /// The file of `--engine-jar`, of `KRAFTLET_ENGINE_JAR` or at `/usr/share/kraftlet/ssl-engine.jar` is not a jar.
+    /// The file of `--engine-jar`, of `KRAFTLET_ENGINE_JAR` or at `/usr/share/kraftlet/ssl-engine.jar` is not a jar, or lacks a class.
     ///
     /// Correct it, or remove it to use the built-in jar.
     EngineJarInvalid,
@@ -98,8 +98,8 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Give the user a real password](checks.md#referenced-passwords), and restart the pods.
     PasswordIsPlaceholder,
 
-    /// The password of a SASL/PLAIN user is a config provider's reference. If Kafka cannot resolve it, anybody can log in
-    /// with the text of the reference.
+    /// The password of a SASL/PLAIN user is a config provider's reference. If Kafka cannot resolve it, the user cannot
+    /// log in. [Without kraftlet's handler](checks.md#referenced-passwords), anybody can then log in with the text of the reference.
     ///
     /// [Take the whole JAAS line from a Secret](../how-to/sasl.md#plain).
     PasswordIsReference,
@@ -186,6 +186,11 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     ///
     /// Type the value again in plain text. A password that Kafka has stored must be changed there too.
     TextSuspicious,
+
+    /// An OAUTHBEARER listener checks no issuer, so it accepts the tokens of every tenant that shares the provider's keys.
+    ///
+    /// [Set the key in the message](checks.md#oauthbearer-kerberos-and-authorizers), and restart the brokers.
+    TokenIssuerUnverified,
 
     /// An OAUTHBEARER listener cannot verify tokens, so kraftlet has made it reject all of them.
     ///

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use crate::base::reporting::pluralize;
 use crate::base::{Finding, Reason};
 use crate::cluster::access_rules::{
-    ALLOW_EVERYONE_KEY, broker_lines, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
+    ALLOW_EVERYONE_KEY, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
 };
+use crate::cluster::change::pool_lines::pool_properties;
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
-use crate::cluster::client_rights::RightKind;
+use crate::cluster::client_rights::{RightEntry, RightKind};
 use crate::cluster::denied_clients::needs_acls;
 use crate::cluster::model::Cluster;
 use crate::cluster::settings::Authorizer;
@@ -17,7 +18,7 @@ use crate::cluster::settings::Authorizer;
 type Resources<'a> = (&'static str, &'a str);
 
 pub(super) fn other_clients(update: SettingsUpdate<'_>) -> Vec<Finding> {
-    let checks = [closed_or_opened, anonymous_super_users, kept_acls, last_acls];
+    let checks = [closed, opened, anonymous_super_users, kept_acls, last_acls];
     checks.into_iter().filter_map(|check| check(update)).collect()
 }
 
@@ -47,9 +48,10 @@ fn kept_acls(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<F
     )))
 }
 
-fn closed_or_opened(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
-    let was_open = is_open_without_acls(before, &broker_lines(before));
-    let is_open = is_open_without_acls(now, &broker_lines(now));
+fn closed(update: SettingsUpdate<'_>) -> Option<Finding> {
+    let SettingsUpdate { before, now, .. } = update;
+    let was_open = is_open(update, before);
+    let is_open = is_open(update, now);
     if was_open && !is_open && now.authorizer != Authorizer::None {
         let message = format!(
             "properties: the end of {ALLOW_EVERYONE_KEY} locks out all clients without a right. Check that each client has \
@@ -61,20 +63,35 @@ fn closed_or_opened(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> O
         return None;
     }
 
-    let old = resources_with_acls(before);
-    let new = resources_with_acls(now);
-    if let Some((kind, pattern)) = first_uncovered(&new, &old) {
-        let message = format!(
-            "clients.allow: with {ALLOW_EVERYONE_KEY}, the first right for the {kind} {pattern:?} locks out all clients \
-             without one. Check that each of its clients has an entry or an ACL"
-        );
-        return Some(Finding::refusal(Reason::OtherClientsAffected, message));
+    let [old, new] = [before, now].map(|cluster| resources_with_acls(cluster, |_| true));
+    let (kind, pattern) = first_uncovered(&new, &old)?;
+    let message = format!(
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the first right for the {kind} {pattern:?} locks out all clients \
+         without one. Check that each of its clients has an entry or an ACL"
+    );
+    Some(Finding::refusal(Reason::OtherClientsAffected, message))
+}
+
+fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
+    let SettingsUpdate { before, now, .. } = update;
+    if !is_open(update, now) {
+        return None;
     }
 
-    let (kind, pattern) = first_uncovered(&old, &new)?;
-    Some(needs_care(&format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} is open to all once it has no ACL"
-    )))
+    let mut remaining = resources_with_acls(now, |_| true);
+    remaining.extend(resources_with_acls(before, |entry| entry.keeps_acls));
+    let (kind, pattern) = first_uncovered(&resources_with_acls(before, |_| true), &remaining)?;
+    let message = format!(
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} is open to all once it has no ACL, also to a \
+         removed client. To keep it closed, leave an entry for it, such as one for an administrator"
+    );
+    Some(Finding::refusal(Reason::OtherClientsAffected, message))
+}
+
+/// Whether a pool of brokers admits everybody to resources without ACLs, by the settings or by a variable.
+fn is_open(update: SettingsUpdate<'_>, cluster: &Cluster) -> bool {
+    let mut pools = cluster.pools.iter().filter(|pool| pool.roles.is_broker());
+    pools.any(|pool| is_open_without_acls(cluster, &pool_properties(cluster, pool, update.variables_of(pool)).lines))
 }
 
 /// Without an authorizer, every client could do everything before.
@@ -85,12 +102,12 @@ fn anonymous_super_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>)
         .then(|| Finding::refusal(Reason::OtherClientsAffected, describe_anonymous(listener)))
 }
 
-fn resources_with_acls(cluster: &Cluster) -> BTreeSet<Resources<'_>> {
+fn resources_with_acls(cluster: &Cluster, counts: fn(&RightEntry) -> bool) -> BTreeSet<Resources<'_>> {
     let mut resources = BTreeSet::new();
     if cluster.authorizer == Authorizer::None {
         return resources;
     }
-    for right in cluster.rights.entries.keys() {
+    for (right, _) in cluster.rights.entries.iter().filter(|(_, entry)| counts(entry)) {
         let kinds: &[&str] = match right.kind {
             RightKind::Produce | RightKind::Consume | RightKind::Manage => &["topic"],
             RightKind::Group => &["group"],

@@ -1,7 +1,7 @@
 //! Changes after which nodes may not trust or authorize each other.
 
-use crate::base::Finding;
-use crate::cluster::access_rules::broker_lines;
+use crate::base::{Finding, Reason};
+use crate::cluster::access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, super_user_certificates};
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::change::update::{NodeConnection, SettingsUpdate, changed_keys, needs_care, needs_stages};
 use crate::cluster::derived_properties::super_users;
@@ -42,8 +42,8 @@ fn issuer_finding(one: &CertificateConfig, other: &CertificateConfig) -> Option<
         )));
     }
     let problem = format!("{key}: old and new nodes would reject each other, unless both sources have the same CA");
-    let stages = "1. mount the old and the new CA, list both in `trust` of the certificates, and give both to the \
-                  clients; 2. make this change; 3. remove them from `trust`";
+    let stages = "1. mount the old and the new CA, list both in `trust` of the certificates, accept SuperUsersFromOtherCa, \
+                  and give both to the clients; 2. make this change; 3. remove them from `trust`";
     Some(needs_stages(&problem, stages))
 }
 
@@ -55,7 +55,25 @@ pub(super) fn trust(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> V
             "certificates.{name}.trust: no running node and no client may still depend on {file}"
         )))
     });
-    warnings.collect()
+    warnings.chain(added_node_trust(before, now)).collect()
+}
+
+/// Only the paths are known here, so a file with the nodes' own issuer is refused too.
+fn added_node_trust(before: &Cluster, now: &Cluster) -> Vec<Finding> {
+    let known = Vec::from_iter(super_user_certificates(before).into_iter().flat_map(|one| &one.trust_anchor_files));
+    let mut refusals = Vec::new();
+    for certificate in super_user_certificates(now) {
+        for file in certificate.trust_anchor_files.iter().filter(|file| !known.contains(file)) {
+            let message = format!(
+                "certificates.{}.trust: each CA in {} could issue the nodes' super user. Unless it is an issuer of the \
+                 nodes, want {LISTENER_FOR_OTHER_CAS}",
+                certificate.name,
+                file.display()
+            );
+            refusals.push(Finding::refusal(Reason::SuperUsersFromOtherCa, message));
+        }
+    }
+    refusals
 }
 
 pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {

@@ -54,7 +54,11 @@ fn new_refusals(update: SettingsUpdate<'_>) -> Vec<Finding> {
 fn refusals(update: SettingsUpdate<'_>, cluster: &Cluster) -> BTreeSet<String> {
     let mut roles = BTreeSet::new();
     let pools = cluster.pools.iter().filter(|pool| !update.variables_of(pool).is_empty() || roles.insert(pool.roles));
-    pools.flat_map(|pool| pool_refusals(cluster, pool, update.namespace, update.variables_of(pool).to_vec())).collect()
+    pools
+        .flat_map(|pool| {
+            pool_refusals(cluster, update.before, pool, update.namespace, update.variables_of(pool).to_vec())
+        })
+        .collect()
 }
 
 /// The agents write no default for these keys, and the chart restarts no pod.

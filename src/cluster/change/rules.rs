@@ -110,7 +110,8 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["certificates.<name>.trust[]"],
         kind: ChangeKind::Restart,
-        note: "Remove a file only when no node and no client depends on it.",
+        note: "To add a file for a listener between nodes, [accept `SuperUsersFromOtherCa`](certificate-sources.md#further-cas-in-the-nodes-trust). \
+               Remove a file only when no node and no client depends on it.",
         check: Some(credentials::trust),
     },
     ChangeRule {
@@ -169,8 +170,8 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["certificates.<name>.source", "listeners[].certificate"],
         kind: ChangeKind::Stages,
-        note: "Between nodes: list both CAs in `trust`, make the change, and remove them from `trust`. `signer` and \
-               `podCertificate` have the same CA, and need one step.",
+        note: "Between nodes: list both CAs in `trust` and accept `SuperUsersFromOtherCa`, make the change, and remove \
+               them from `trust`. `signer` and `podCertificate` have the same CA, and need one step.",
         check: Some(credentials::issuers),
     },
     ChangeRule {

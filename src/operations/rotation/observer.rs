@@ -298,8 +298,10 @@ fn steps_by_hand(certificate: &CertificateConfig, flags: &str) -> String {
             ("the ClusterTrustBundle".to_owned(), format!("let {signer} issue with it"))
         }
     };
+    let is_setting = matches!(certificate.source, ConfiguredSource::CertManager(_) | ConfiguredSource::LocalCa(_));
+    let accept = if is_setting { " A new file there needs kraftlet.dev/accept: SuperUsersFromOtherCa." } else { "" };
     format!(
-        "For certificate {name}:\n  1. Have both CAs in {anchors}, and in the truststore of each client.\n  \
+        "For certificate {name}:\n  1. Have both CAs in {anchors}, and in the truststore of each client.{accept}\n  \
          2. For the new CA, {issuer}. Run kubectl kraftlet renew --all{flags}, and renew the clients.\n  \
          3. Remove the old CA from {anchors}. Run kubectl kraftlet forget-old-trust --certificate {name}{flags}."
     )

@@ -101,7 +101,7 @@ fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
 
 impl<'a> RevocationTest<'a> {
     fn start(context: &'a CaseContext<'a>, release: &str, kraftlet: PathBuf) -> Result<Self> {
-        let mut cluster = small_cluster(context, release, SmallLayout::Combined(3), &format!("{LOCAL_CA}{SETTINGS}"))?;
+        let mut cluster = small_cluster(context, release, SmallLayout::Combined(3), LOCAL_CA)?;
         cluster.programs.kraftlet = kraftlet;
         let clients = ClientPki::new(&cluster)?;
         for (name, common_name) in
@@ -110,6 +110,9 @@ impl<'a> RevocationTest<'a> {
             clients.issue(name, common_name, TWENTY_DAYS)?;
         }
         clients.write_crl(std::iter::empty())?;
+        // `init` refuses the CA of the clients as long as the disks are empty.
+        cluster.init_all()?;
+        cluster.edit_settings(|text| text + &SETTINGS.replace('@', &context.folder.display().to_string()))?;
         cluster.init_all()?;
         cluster.start_sidecars()?;
         cluster.start_all()?;

@@ -14,13 +14,15 @@ use crate::wait;
 
 const PASSWORD: &str = r#"a"b'c\n d;%s ü\"#;
 
-/// The form that is not safe, as a negative control.
+/// References with Kafka's own handler, which are not safe, as a negative control.
 const FORMER_GUIDE: &str = r#"
 extraListeners: [{name: FORMER, port: 9094, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]}]
 settings:
   scramUsers: [{name: reports, mechanism: SCRAM-SHA-512, passwordFile: /etc/users/reports}]
   properties:
     all:
+      listener.name.former.plain.sasl.server.callback.handler.class:
+        org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler
       config.providers: dir
       config.providers.dir.class: org.apache.kafka.common.config.provider.DirectoryConfigProvider
       config.providers.dir.param.allowed.paths: /etc/users

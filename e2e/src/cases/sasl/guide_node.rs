@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use kraftlet::cluster::ALLOWED_URLS_FILE;
 use serde_json::{Value, json};
 
 use crate::cases::sasl::issuer::{TOKEN_PATH, TokenIssuer};
@@ -26,19 +27,21 @@ pub(super) struct GuideNode {
     /// In place of the host in the guide. By default that of the stand-in.
     pub provider_url: String,
     pub settings: Value,
-    env: Value,
+    pub env: Value,
 }
 
 impl GuideNode {
     pub(super) fn new(context: &CaseContext<'_>) -> Result<Self> {
-        Self::with_replicas(context, 1)
+        Self::of_release(context, "4.4.0", 1)
     }
 
     /// The other nodes have the same values.
-    pub(super) fn with_replicas(context: &CaseContext<'_>, replicas: u32) -> Result<Self> {
-        let cluster = small_cluster(context, "4.4.0", SmallLayout::Combined(replicas), LOCAL_CA)?;
+    pub(super) fn of_release(context: &CaseContext<'_>, release: &str, replicas: u32) -> Result<Self> {
+        let cluster = small_cluster(context, release, SmallLayout::Combined(replicas), LOCAL_CA)?;
         let mut settings = parse_yaml(&fs::read_to_string(cluster.settings_file())?)?;
         merge(&mut settings, &read_yaml("manifests/kafka/values.yaml")?["settings"]);
+
+        settings["kafkaVersion"] = json!(release);
 
         let issuer = TokenIssuer::start(&context.folder.join("issuer"))?;
         Ok(Self { cluster, provider_url: issuer.url.clone(), issuer, settings, env: json!([]) })
@@ -90,7 +93,13 @@ impl GuideNode {
         let node = self.cluster.node(pod)?;
         let mut java =
             self.cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
-        java.env("JAVA_TOOL_OPTIONS", &self.variables()?["KAFKA_OPTS"]);
+        let variables = self.variables()?;
+        java.envs(variables.get("KAFKA_OPTS").map(|options| ("JAVA_TOOL_OPTIONS", options))).envs(&variables);
+        // As with the injected `EXTRA_ARGS`, the JVM reads this file after those options.
+        let file = node.run_folder().join(ALLOWED_URLS_FILE);
+        if file.exists() && !self.cluster.release.version.starts_with("3.") {
+            java.env("JDK_JAVA_OPTIONS", format!("@{}", file.display()));
+        }
 
         self.cluster.node_mut(pod)?.kafka.start(&mut java)
     }

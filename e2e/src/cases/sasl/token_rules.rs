@@ -19,13 +19,23 @@ enum TokenOutcome {
     DoesNotStart,
 }
 
+/// The guide leaves both to kraftlet.
+const CLASSES: &str = "
+settings:
+  properties:
+    all:
+      listener.name.token.oauthbearer.sasl.server.callback.handler.class:
+        org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler
+      listener.name.token.sasl.oauthbearer.jwt.validator.class: org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator
+";
+
 const NO_EDIT: (&str, &str) = ("^$", "");
 const DEFAULT_VALIDATOR: (&str, &str) = ("BrokerJwt", "DefaultJwt");
 const NO_VALIDATOR_OR_KEYS: (&str, &str) = ("(jwt.validator|jwks.endpoint)", "unused.$1");
 const NO_CLASSES: (&str, &str) = ("(jwt.validator|callback.handler)", "unused.$1");
 const NO_CLASSES_OR_KEYS: (&str, &str) = ("(jwt.validator|callback.handler|jwks.endpoint)", "unused.$1");
 
-/// A release, and a replacement in the guide's properties.
+/// A release, and a replacement in the guide's properties and in [`CLASSES`].
 const TRIALS: &[(&str, (&str, &str), TokenOutcome)] = &[
     ("3.9.2", NO_CLASSES, TokenOutcome::Verifies),
     ("3.9.2", NO_CLASSES_OR_KEYS, TokenOutcome::RejectsAll),
@@ -47,6 +57,7 @@ const TRIALS: &[(&str, (&str, &str), TokenOutcome)] = &[
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let mut node = GuideNode::new(context)?;
     node.add_values(&node.block("how-to/sasl.md#OAuth", "yaml")?)?;
+    node.add_values(CLASSES)?;
     let of_guide = node.settings.clone();
 
     for (release, (pattern, replacement), want) in TRIALS {

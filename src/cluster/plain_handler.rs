@@ -1,0 +1,66 @@
+//! Gives SASL/PLAIN listeners the handler in kraftlet's jar, which rejects the text of a reference as a password.
+
+use crate::cluster::listener::Listener;
+use crate::cluster::listener_settings::SaslMechanism;
+use crate::cluster::model::{Cluster, ClusterNode};
+use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
+use crate::cluster::settings::ReloadSetting;
+use crate::cluster::ssl_engine::is_engine_configured;
+
+/// The class for listeners that are only for clients.
+pub const PLAIN_HANDLER: &str = "dev.kraftlet.sasl.PlainHandler";
+
+pub(super) const JAAS_KEY: &str = "sasl.jaas.config";
+pub(super) const VALIDATOR_KEY: &str = "sasl.server.callback.handler.class";
+
+impl Cluster {
+    /// Whether Kafka's JVM needs a list of addresses for OAuth.
+    pub fn needs_allowed_urls(&self) -> bool {
+        self.has_mechanism(SaslMechanism::OauthBearer) && self.kafka_version.is_at_least(4, 0)
+    }
+
+    /// Whether `init` must resolve references to Kafka's variables: in those addresses, or in passwords that no handler of
+    /// kraftlet checks.
+    pub fn init_needs_all_variables(&self) -> bool {
+        let has_tls = self.listeners.iter().any(|listener| listener.security_protocol.has_tls());
+        let has_jar = self.reload == ReloadSetting::Engine && has_tls;
+        self.needs_allowed_urls() || (self.has_mechanism(SaslMechanism::Plain) && !has_jar)
+    }
+
+    /// Dedicated brokers log in at a controller with a JAAS line of their own, which is unknown there.
+    pub(super) fn has_unknown_node_users(&self, listener: &Listener) -> bool {
+        listener.is_for_controllers()
+            && listener.sasl_mechanisms.first() == Some(&SaslMechanism::Plain)
+            && self.pools.iter().any(|pool| !pool.roles.is_controller())
+    }
+
+    fn has_mechanism(&self, mechanism: SaslMechanism) -> bool {
+        self.listeners.iter().any(|listener| listener.sasl_mechanisms.contains(&mechanism))
+    }
+}
+
+/// The handlers that users have not named. `lines` have increasing precedence.
+pub(super) fn default_lines(cluster: &Cluster, node: &ClusterNode, lines: &[PropertyLine]) -> Vec<PropertyLine> {
+    let mut defaults = Vec::new();
+    if !is_engine_configured(lines) {
+        return defaults;
+    }
+
+    for listener in cluster.listeners_of(node).filter(|one| one.sasl_mechanisms.contains(&SaslMechanism::Plain)) {
+        let key = |name| listener.mechanism_key(SaslMechanism::Plain, name);
+        let find = |name| lines.iter().rfind(|line| line.key == key(name));
+
+        // Without a line, the users are in a JAAS file.
+        let sees_all_passwords = find(JAAS_KEY).is_some_and(|line| !line.value.contains("${"));
+        if sees_all_passwords || find(VALIDATOR_KEY).is_some() || cluster.has_unknown_node_users(listener) {
+            continue;
+        }
+        let variant = if listener.is_between_nodes() { "$BetweenNodes" } else { "" };
+        defaults.push(PropertyLine::new(
+            key(VALIDATOR_KEY),
+            format!("{PLAIN_HANDLER}{variant}"),
+            PropertyOrigin::Default,
+        ));
+    }
+    defaults
+}
