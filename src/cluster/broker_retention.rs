@@ -124,7 +124,7 @@ impl RetentionFall<'_> {
     /// Both restore the source of the `lost` line, so that they take effect and are new lines.
     fn ways_out(&self, lost: &PropertyLine, cluster: &Cluster, pool: &Pool, occasion: FallOccasion<'_>) -> String {
         let is_only_pool = cluster.pools.iter().filter(|pool| pool.roles.is_broker()).count() == 1;
-        let variable = PropertyOrigin::Environment(format!("KAFKA_{}", lost.key.to_uppercase().replace('.', "_")));
+        let variable = PropertyOrigin::variable_for(&lost.key);
         let to_keep = match occasion {
             FallOccasion::Start if is_only_pool && self.now.line.is_none() => &PropertyOrigin::Settings("all"),
             _ if lost.is_for(pool.roles) => &lost.origin,

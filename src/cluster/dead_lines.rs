@@ -84,15 +84,29 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
     };
 
     // With eligible leader replicas, the active controller stores its own value for all brokers.
-    let is_of_brokers = nodes.iter().any(|(roles, node)| roles.is_broker() && node.lines.contains(line));
-    if line.key == MIN_INSYNC_REPLICAS && is_of_brokers && cluster.metadata_version.has_eligible_leaders() {
-        let mut controllers = nodes.iter().filter(|(roles, node)| !roles.is_broker() && !has_effect(node));
-        if let Some(stored) = controllers.find_map(|(_, node)| node.line_in_use(&line.key)) {
+    if line.key == MIN_INSYNC_REPLICAS && cluster.metadata_version.has_eligible_leaders() {
+        let in_use = |is_broker| {
+            let of_kind = nodes.iter().filter(move |(roles, _)| roles.is_broker() == is_broker);
+            of_kind.filter_map(|(_, node)| node.line_in_use(MIN_INSYNC_REPLICAS))
+        };
+        let quoted = |other: &PropertyLine| format!("{} ({})", other.quoted(), other.origin);
+        let differs = |other: &&PropertyLine| !has_value(line, &other.value);
+        let advice = "want one value, in properties.all";
+        if let Some(stored) = in_use(false).find(differs)
+            && in_use(true).any(|used| used == line)
+        {
             return Some(format!(
-                "has no effect, because the controllers store {} ({}) for all brokers; want one value, in properties.all",
-                stored.quoted(),
-                stored.origin
+                "has no effect, because the controllers store {} for all brokers; {advice}",
+                quoted(stored)
             ));
+        }
+
+        // Not a variable: two StatefulSets change one after the other, so one of them must be admitted first.
+        if let Some(unread) = in_use(true).filter(|used| used.origin != PropertyOrigin::Default).find(differs)
+            && line.origin == PropertyOrigin::Settings("controller")
+            && in_use(false).any(|used| used == line)
+        {
+            return Some(format!("would replace {} on all brokers; {advice}", quoted(unread)));
         }
     }
 
@@ -117,9 +131,13 @@ fn nodes_that_need(line: &PropertyLine, cluster: &Cluster, pods: &PodLines) -> V
     let has_key = |other: &&PropertyLine| smallest_unit_key(&other.key) == smallest_unit_key(&line.key);
     let settings = cluster.properties.all_lines();
 
-    // A pool whose lines are unknown may have the same file or variable.
-    let beside = pods.values().find(|lines| lines.contains(line)).into_iter().flatten();
-    let assumed = Vec::from_iter(beside.filter(|other| other.origin == line.origin).cloned());
+    // A pool whose lines are unknown may have the same file or variable. Pools often share those for the minimum.
+    let mut assumed = Vec::new();
+    if let Some(own) = pods.values().find(|lines| lines.contains(line)) {
+        assumed.extend(own.iter().filter(|other| other.origin == line.origin).cloned());
+    } else if line.key == MIN_INSYNC_REPLICAS {
+        assumed.extend(pods.values().flatten().filter(|other| other.key == line.key).cloned());
+    }
 
     let mut unknown = BTreeSet::new();
     let mut nodes = Vec::new();

@@ -56,8 +56,8 @@ mod pool_size;
 mod change;
 
 pub use accepted_loss::AcceptedLoss;
-pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
 pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
+pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{

@@ -84,6 +84,11 @@ impl PropertyOrigin {
         }
     }
 
+    /// The variable that sets a key of Kafka in every image.
+    pub fn variable_for(key: &str) -> Self {
+        Self::Environment(format!("KAFKA_{}", key.to_uppercase().replace('.', "_")))
+    }
+
     /// `all`, or the role whose section or file this is.
     pub(crate) fn group(&self) -> &str {
         match self {

@@ -154,7 +154,8 @@ impl StoredLine {
     }
 
     fn into_line(self) -> PropertyLine {
-        let origin = PropertyOrigin::of_user(&self.origin).unwrap_or(PropertyOrigin::Settings("all"));
+        // Format 1 has no origins. A way out with a variable changes no other pool.
+        let origin = PropertyOrigin::of_user(&self.origin).unwrap_or_else(|| PropertyOrigin::variable_for(&self.key));
         PropertyLine::new(self.key, self.value, origin)
     }
 }

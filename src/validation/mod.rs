@@ -15,11 +15,11 @@ mod settings_change;
 mod rollback;
 
 pub use companions::{CompanionDeletion, check_followed_settings, followed_settings};
-pub(crate) use records::VariableChange;
+pub(crate) use records::{PoolPast, VariableChange};
 pub use rollback::with_rollback_advice;
 pub use running_revisions::RunningRevisions;
 pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
 pub(crate) use settings_change::{ProposedChange, StoredObjects, review_change};
 pub use settings_change::{check_revision, review_in_empty_namespace};
 pub use stateful_set::{admit_dry_run, plan_managed};
-pub(crate) use variables::{announced_lines, announced_variables, pool_variables};
+pub(crate) use variables::{announced_pools, announced_variables, pool_variables};

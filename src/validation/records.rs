@@ -1,12 +1,16 @@
 //! The two rules about records, for a new or changed StatefulSet.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::base::Finding;
 use crate::cluster;
-use crate::cluster::{Cluster, DeadLine, PodLines, Pool, PoolVariables, PropertyLine, decides_fate_of_records};
+use crate::cluster::{
+    Cluster, DeadLine, PodLines, Pool, PoolVariables, PropertyLine, VariableLines, decides_fate_of_records,
+};
 use crate::inject::{AdmissionRequest, variable_lines};
-use crate::kubernetes::object_name;
+use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, list, object_name};
 use crate::manifest::InjectionRefusal;
 use crate::validation::claims::is_recreation;
 use crate::validation::variables::{is_newly_accepted, pool_variables};
@@ -21,6 +25,18 @@ pub(crate) struct VariableChange<'a> {
     now: Vec<PropertyLine>,
 }
 
+/// What exists of a pool whose StatefulSet is created in a cluster that has formed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PoolPast {
+    Nothing,
+    /// The cluster is installed again, or the PVCs of a new pool were created in advance.
+    Claims,
+    /// After a deletion with `--cascade=orphan`.
+    Pods,
+    /// It was not looked for.
+    Unknown,
+}
+
 impl<'a> VariableChange<'a> {
     /// `None` if the request leaves the properties of all pools as they are.
     pub(crate) fn of(request: &'a AdmissionRequest, cluster: &'a Cluster) -> Option<Self> {
@@ -33,12 +49,24 @@ impl<'a> VariableChange<'a> {
         is_change.then_some(Self { request, cluster, pool, templates, before, now })
     }
 
-    /// Returns the warnings. `is_new_pool` holds for a StatefulSet without disks beside others that have pods.
+    pub(crate) fn needs_other_pools(&self) -> bool {
+        let is_for_records = |line: &&PropertyLine| decides_fate_of_records(&line.key);
+        self.request.old_object.is_null()
+            || self.now.iter().filter(is_for_records).any(|line| !self.before.contains(line))
+    }
+
+    /// Whether this PVC is from a template of the StatefulSet, for one of the `pods`.
+    pub(crate) fn is_claim_of(&self, claim: &str, pods: &BTreeSet<String>) -> bool {
+        let mut templates = list(self.request.object.get("spec"), "volumeClaimTemplates").iter().map(object_name);
+        templates.any(|name| claim.strip_prefix(&format!("{name}-")).is_some_and(|pod| pods.contains(pod)))
+    }
+
+    /// Returns the warnings. The review of the chart's settings has compared its new pools already.
     pub(crate) fn check(
         &self,
         others: &PoolVariables,
         config_map: &Value,
-        is_new_pool: bool,
+        past: PoolPast,
     ) -> Result<Vec<String>, InjectionRefusal> {
         let Self { cluster, pool, .. } = *self;
         let pod_lines = self.pod_lines(others, config_map);
@@ -56,10 +84,20 @@ impl<'a> VariableChange<'a> {
             let of_settings = cluster::dead_lines(cluster, &PodLines::new());
             let dead = cluster::dead_lines(cluster, &pod_lines).into_iter().filter(|dead| !of_settings.contains(dead));
             findings.extend(dead.map(DeadLine::refusal));
-        } else if is_new_pool {
-            findings.extend(cluster::added_dead_lines([&[], &self.now], cluster, &pod_lines));
+        } else {
+            let is_of_chart = annotation(config_map, REVISION_ANNOTATION).is_some();
+            if past == PoolPast::Nothing && (is_of_chart || others.values().any(|lines| lines.has_pods)) {
+                findings.extend(cluster::added_dead_lines([&[], &self.now], cluster, &pod_lines));
+            }
+
+            // At a reinstallation, the other pools are starting too.
+            let runs = |lines: &&VariableLines| match past {
+                PoolPast::Nothing => lines.has_pods,
+                PoolPast::Claims => lines.is_available,
+                PoolPast::Pods | PoolPast::Unknown => false,
+            };
             for other in cluster.pools.iter().filter(|other| other.roles.is_broker() && pool.roles.is_broker()) {
-                let Some(variables) = others.get(&other.stateful_set).filter(|lines| lines.has_pods) else { continue };
+                let Some(variables) = others.get(&other.stateful_set).filter(runs) else { continue };
                 let running = cluster::pool_properties(cluster, other, &variables.stored).with_other_roles(Vec::new());
                 findings.extend(cluster::new_pool_refusals([&running, &now], other, cluster, pool));
             }
@@ -69,7 +107,13 @@ impl<'a> VariableChange<'a> {
         let refusals = Vec::from_iter(findings.extract_if(.., |finding| is_refused(finding)));
         let Some(first) = refusals.first() else { return Ok(findings.iter().map(Finding::with_reason).collect()) };
         let messages = Vec::from_iter(refusals.iter().map(|refusal| refusal.message.as_str()));
-        Err(InjectionRefusal::new(first.reason, messages.join(". Also: ")))
+        let message = format!(
+            "{}. If this is safe by a file, envFrom or a plug-in, add the annotation {ACCEPT_ANNOTATION}: {} to the pod \
+             template (in the chart: podAnnotations)",
+            messages.join(". Also: "),
+            first.reason
+        );
+        Err(InjectionRefusal::new(first.reason, message))
     }
 
     /// The variables of all pools after this commit. If the chart has not announced one of this pool, as after a patch of

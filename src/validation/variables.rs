@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{AUTHORIZER_KEY, Cluster, ImageProfile, Pool, PropertyLine, VariableLines};
+use crate::cluster::{AUTHORIZER_KEY, Cluster, ImageProfile, Pool, PoolVariables, VariableLines};
 use crate::inject::{lines_of_env, variable_lines};
 use crate::kafka::config_key;
 use crate::kubernetes::{
@@ -74,22 +74,41 @@ pub(crate) fn is_newly_accepted(reason: Reason, old_and_new: [&Value; 2]) -> boo
 /// The variables of a stored StatefulSet, and those that the new ConfigMap announces for it.
 pub(crate) fn pool_variables(set: &Value, config_map: &Value, cluster: &Cluster) -> VariableLines {
     let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
-    let next = KafkaContainer::find(template).map(|kafka| {
+    let kafka = KafkaContainer::find(template).ok();
+    let next = kafka.as_ref().map(|kafka| {
         let env = next_env(kafka.list("env"), config_map, object_name(set));
         lines_of_env(&env, kafka.profile(), cluster)
     });
 
-    // An outdated pod may have no variable at all. The caller adds those of the pods that it finds.
-    let outdated = if is_rolling_out(set) { vec![Vec::new()] } else { Vec::new() };
-    let has_pods = set.pointer("/status/replicas").and_then(Value::as_u64).is_some_and(|replicas| replicas > 0);
-    VariableLines { stored: variable_lines(template, cluster), next: next.unwrap_or_default(), outdated, has_pods }
+    let count = |path| set.pointer(path).and_then(Value::as_u64).unwrap_or(0);
+    VariableLines {
+        stored: variable_lines(template, cluster),
+        next: next.unwrap_or_default(),
+        // An outdated pod may have no variable at all. The caller adds those of the pods that it finds.
+        outdated: if is_rolling_out(set) { vec![Vec::new()] } else { Vec::new() },
+        profile: kafka.map(|kafka| kafka.profile()),
+        has_pods: count("/status/replicas") > 0,
+        is_available: count("/status/availableReplicas") > 0,
+    }
 }
 
-/// The variables for records of a StatefulSet that does not exist yet. Only the chart announces them.
-pub(crate) fn announced_lines(stateful_set: &str, config_map: &Value, cluster: &Cluster) -> Option<Vec<PropertyLine>> {
-    annotation(config_map, REVISION_ANNOTATION)?;
-    // The image is unknown, and this profile reads both prefixes.
-    Some(lines_of_env(&next_env(&[], config_map, stateful_set), ImageProfile::Bitnami, cluster))
+/// The variables for records that the chart gives these pools. `like` is another pool, whose image they are taken to have.
+pub(crate) fn announced_pools<'a>(
+    pools: impl Iterator<Item = &'a Pool>,
+    like: Option<&VariableLines>,
+    config_map: &Value,
+    cluster: &Cluster,
+) -> PoolVariables {
+    if annotation(config_map, REVISION_ANNOTATION).is_none() {
+        return PoolVariables::new();
+    }
+
+    let profile = like.and_then(|lines| lines.profile).unwrap_or(ImageProfile::Apache);
+    let announced = |pool: &Pool| {
+        let next = lines_of_env(&next_env(&[], config_map, &pool.stateful_set), profile, cluster);
+        (pool.stateful_set.clone(), VariableLines { next, ..VariableLines::default() })
+    };
+    pools.map(announced).collect()
 }
 
 /// The entries of `env` after the commit. The chart announces all that concern records, so it removes the others.

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
-use crate::cluster::{Cluster, Pool, PoolVariables, PropertyLine, VariableLines};
+use crate::cluster::{Cluster, PoolVariables, PropertyLine};
 use crate::inject::variable_lines;
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, RETENTION_VALUES_ANNOTATION, TENANT_PAGE_SIZE, annotation,
@@ -48,8 +48,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
         config_maps: [&Value; 2],
     ) -> Result<PoolVariables, InjectionRefusal> {
         let [old_values, new_values] = config_maps.map(|map| annotation(map, RETENTION_VALUES_ANNOTATION));
-        let has_same_pools =
-            now.pools.iter().all(|pool| before.pool(&pool.stateful_set).is_some_and(|old| old.roles == pool.roles));
+        let [old_pools, new_pools] = [before, now]
+            .map(|cluster| Vec::from_iter(cluster.pools.iter().map(|pool| (&pool.stateful_set, pool.roles))));
+        let has_same_pools = old_pools == new_pools;
         let has_same_properties = before.properties.by_name() == now.properties.by_name() && old_values == new_values;
         let has_same_rights = before.rights.entries.keys().eq(now.rights.entries.keys());
         if has_same_properties && has_same_pools && has_same_rights {
@@ -62,12 +63,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
         for (name, lines) in variables.iter_mut().filter(|(_, lines)| !lines.outdated.is_empty()) {
             lines.outdated.extend(self.variables_of_pods(before, name).await?);
         }
-        for pool in now.pools.iter().filter(|pool| before.pool(&pool.stateful_set).is_none()) {
-            let next = validation::announced_lines(&pool.stateful_set, new_map, now);
-            variables.extend(
-                next.map(|next| (pool.stateful_set.clone(), VariableLines { next, ..VariableLines::default() })),
-            );
-        }
+        let added = now.pools.iter().filter(|pool| before.pool(&pool.stateful_set).is_none());
+        let mut announced = validation::announced_pools(added, variables.values().next(), new_map, now);
+        variables.append(&mut announced);
         Ok(variables)
     }
 
@@ -143,12 +141,14 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
     }
 }
 
-/// Whether a pod of one of these pools has a PVC.
-pub(super) async fn has_claims(api: &ApiClient, namespace: &str, pools: &[Pool]) -> ApiResult<bool> {
-    // A PVC has the name of its template, and then that of its pod.
-    let suffixes = Vec::from_iter(pools.iter().flat_map(Pool::pods).map(|pod| format!("-{pod}")));
+/// Whether the namespace has a PVC with such a name.
+pub(super) async fn has_claim(
+    api: &ApiClient,
+    namespace: &str,
+    is_wanted: impl Fn(&str) -> bool + Sync,
+) -> ApiResult<bool> {
     let mut has_claim = false;
-    let mut add = |claim: ListedClaim| has_claim |= suffixes.iter().any(|suffix| claim.metadata.name.ends_with(suffix));
+    let mut add = |claim: ListedClaim| has_claim |= is_wanted(&claim.metadata.name);
     let selection = ListParams::default().limit(TENANT_PAGE_SIZE);
     api.for_each(&ApiResource::CLAIMS.in_namespace(namespace)?, selection, &mut add).await?;
     Ok(has_claim)

@@ -2,11 +2,11 @@
 //!
 //! This file does I/O.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Pool};
 use crate::inject::AdmissionRequest;
 use crate::kubernetes::{ApiClient, object_name};
 use crate::state;
-use crate::webhook::pool_reader::has_claims;
+use crate::webhook::pool_reader::has_claim;
 
 /// For a cluster that its record marks as formed. No warning if the PVCs cannot be listed, because `doctor` follows.
 pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluster: &Cluster) -> Vec<String> {
@@ -16,7 +16,10 @@ pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluste
         return Vec::new();
     }
 
-    if has_claims(api, namespace, &cluster.pools).await.unwrap_or(true) {
+    // A PVC has the name of its template, and then that of its pod.
+    let suffixes = Vec::from_iter(cluster.pools.iter().flat_map(Pool::pods).map(|pod| format!("-{pod}")));
+    let is_of_cluster = |claim: &str| suffixes.iter().any(|suffix| claim.ends_with(suffix));
+    if has_claim(api, namespace, is_of_cluster).await.unwrap_or(true) {
         return Vec::new();
     }
     let name = &cluster.name;

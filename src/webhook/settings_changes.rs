@@ -3,13 +3,12 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
-use std::slice;
 use std::time::SystemTime;
 
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY};
+use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PoolVariables};
 use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, annotation,
@@ -17,8 +16,8 @@ use crate::kubernetes::{
 };
 use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
-use crate::validation::{ProposedChange, RunningRevisions, StoredObjects, VariableChange};
-use crate::webhook::pool_reader::{PoolReader, has_claims, unreadable};
+use crate::validation::{PoolPast, ProposedChange, RunningRevisions, StoredObjects, VariableChange};
+use crate::webhook::pool_reader::{PoolReader, has_claim, unreadable};
 use crate::webhook::state_keeper::COPY_INTERVAL;
 use crate::workloads::{Pod, StatefulSet};
 use crate::{cluster, manifest, state, validation};
@@ -29,6 +28,9 @@ pub(crate) struct SettingsChange<'a, F> {
     /// Is called before each request to the API server.
     pub count_read: F,
 }
+
+/// One commit may change all StatefulSets, and the reads of a namespace are limited.
+const MAX_COMPARED_POOLS: usize = 3;
 
 impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     /// Puts the warnings about the change before those of `plan`, because the API server drops the last of many.
@@ -50,14 +52,37 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     ) -> Result<Vec<String>, InjectionRefusal> {
         let Some(change) = VariableChange::of(self.request, cluster) else { return Ok(Vec::new()) };
         let other_pools = cluster.pools.iter().filter(|pool| pool.stateful_set != change.pool.stateful_set);
-        let names = Vec::from_iter(other_pools.map(|pool| pool.stateful_set.as_str()));
-        let config_map = if names.is_empty() { Value::Null } else { self.read(config_map).await? };
-        let others = self.pools().variables(names, cluster, [&config_map; 2]).await?;
+        if cluster.pools.len() == 1 || !change.needs_other_pools() {
+            return change.check(&PoolVariables::new(), &Value::Null, PoolPast::Unknown);
+        }
 
-        let is_added = self.request.old_object.is_null() && others.values().any(|lines| lines.has_pods);
-        let claims = has_claims(self.api, &self.request.namespace, slice::from_ref(change.pool));
-        let is_new_pool = is_added && !claims.await.unwrap_or(false);
-        change.check(&others, &config_map, is_new_pool)
+        let config_map = self.read(config_map).await?;
+        let past = self.past_of(&change, cluster).await?;
+        let own = validation::pool_variables(&self.request.object, &config_map, cluster);
+        let mut others = validation::announced_pools(other_pools.clone(), Some(&own), &config_map, cluster);
+        if others.is_empty() {
+            let count = if past == PoolPast::Nothing { usize::MAX } else { MAX_COMPARED_POOLS };
+            let names = other_pools.map(|pool| pool.stateful_set.as_str()).take(count).collect();
+            others = self.pools().variables(names, cluster, [&config_map; 2]).await?;
+        }
+        change.check(&others, &config_map, past)
+    }
+
+    async fn past_of(&self, change: &VariableChange<'_>, cluster: &Cluster) -> Result<PoolPast, InjectionRefusal> {
+        if !self.request.old_object.is_null() || !cluster.is_formed() {
+            return Ok(PoolPast::Unknown);
+        }
+
+        let names = BTreeSet::from_iter(change.pool.pods().map(|pod| pod.to_string()));
+        if !has_claim(self.api, &self.request.namespace, |claim| change.is_claim_of(claim, &names))
+            .await
+            .unwrap_or(false)
+        {
+            return Ok(PoolPast::Nothing);
+        }
+        let mut has_pod = false;
+        self.pools().list_pods(cluster, &mut |pod| has_pod |= names.contains(&pod.metadata.name)).await?;
+        Ok(if has_pod { PoolPast::Pods } else { PoolPast::Claims })
     }
 
     /// A StatefulSet that names another ConfigMap changes its settings, so these get the checks of such a change.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::settings_changes::{assert_refused, commit, config_map, update_beside};
 use crate::support::disruption_reviews::example;
 use crate::support::fake_api_server::FakeApiObjects;
-use crate::support::local_cluster::{POD_VARIABLE, assert_exit, text};
+use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 use crate::support::running_sidecar::{initialized, single_node, start_sidecar, status_with};
 
 const FORMED: &str = "clusterId: q0vKzSbHQm6oXGrJv8mYmA\nformed: true\nquorum: {type: static}\n";
@@ -23,7 +23,7 @@ fn settings(pools: &[&str], properties: &str) -> String {
 fn set(name: &str, variables: &[(&str, &str)]) -> Value {
     let mut set = example("StatefulSet");
     set["metadata"]["name"] = json!(name);
-    set["status"] = json!({"replicas": 3, "updatedReplicas": 3});
+    set["status"] = json!({"replicas": 3, "updatedReplicas": 3, "availableReplicas": 3});
     let env = variables.iter().map(|(name, value)| json!({"name": name, "value": value}));
     set["spec"]["template"]["spec"]["containers"][0]["env"] = env.collect();
     set
@@ -73,6 +73,13 @@ async fn min_isr_of_the_brokers_needs_that_of_the_controllers() {
 }
 
 #[tokio::test]
+async fn controllers_do_not_replace_the_min_isr_of_the_brokers() {
+    let [before, now] = ["", ", controller: {min.insync.replicas: 1}"]
+        .map(|more| settings(&[CONTROLLERS, BROKERS], &format!("broker: {{min.insync.replicas: 2}}{more}")));
+    assert_refused(&before, &now, "would replace `min.insync.replicas: 2`").await;
+}
+
+#[tokio::test]
 async fn new_role_wakes_no_line() {
     let day = "combined: {log.retention.hours: 24}";
     let one_broker = BROKERS.replace("replicas: 3", "replicas: 1");
@@ -97,18 +104,49 @@ async fn pool_that_replaces_another_at_once_keeps_no_less() {
 
     let added = config_map(&settings(&[CONTROLLERS, &old_pool, BROKERS], ""));
     update_beside(&objects, "configmaps", &before, &added).await.unwrap();
+    update_beside(&objects, "configmaps", &added, &replaced).await.unwrap_err();
+
+    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/more", set("more", &[("KAFKA_LOG_RETENTION_HOURS", "-1")]));
+    update_beside(&objects, "configmaps", &added, &replaced).await.unwrap();
 }
 
 #[tokio::test]
-async fn stateful_set_with_disks_is_no_new_pool() {
+async fn stateful_set_that_returns_is_no_new_pool() {
     let objects = running(&[COMBINED, BROKERS], &[&set("events", &[("KAFKA_LOG_RETENTION_HOURS", "-1")])]);
     let again = set("more", &[("KAFKA_LOG_RETENTION_DAYS", "9")]);
     let refusal = update_beside(&objects, "statefulsets", &Value::Null, &again).await.unwrap_err();
     assert!(refusal.contains("KAFKA_LOG_RETENTION_DAYS") && refusal.contains("new pool more"), "{refusal}");
 
-    let claim = json!({"metadata": {"name": "data-more-1"}});
-    objects.put("/api/v1/namespaces/prod/persistentvolumeclaims/data-more-1", claim);
-    update_beside(&objects, "statefulsets", &Value::Null, &again).await.unwrap();
+    let put = |resource: &str, name: &str| {
+        let metadata = json!({"name": name, "labels": {"kraftlet.dev/cluster": "events"}});
+        objects.put(&format!("/api/v1/namespaces/prod/{resource}/{name}"), json!({"metadata": metadata}));
+    };
+    let create = async || update_beside(&objects, "statefulsets", &Value::Null, &again).await;
+    put("persistentvolumeclaims", "data-redis-more-1");
+    assert_eq!(create().await.unwrap_err(), refusal);
+
+    // It may have been created in advance, unless the other pool starts too.
+    put("persistentvolumeclaims", "data-more-1");
+    assert!(!create().await.unwrap_err().contains("KAFKA_LOG_RETENTION_DAYS"));
+    let set_available = |count: u32| {
+        let path = "/apis/apps/v1/namespaces/prod/statefulsets/events";
+        objects.edit(path, |set| set["status"]["availableReplicas"] = json!(count));
+    };
+    set_available(0);
+    create().await.unwrap();
+
+    set_available(3);
+    put("pods", "more-0");
+    create().await.unwrap();
+}
+
+#[test]
+fn minimum_in_a_variable_of_all_pools_starts_a_cluster() {
+    let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+    cluster.edit("kind: KafkaCluster", "kind: KafkaCluster\nproperties: {all: {min.insync.replicas: 2}}");
+    for pod in ["demo-controller-0", "demo-broker-0"] {
+        assert_exit(&cluster.init(&[("POD_NAME", pod), ("KAFKA_MIN_INSYNC_REPLICAS", "3")]), 0, &[]);
+    }
 }
 
 #[test]

@@ -160,6 +160,24 @@ fn note_of_format_1_is_read() {
 }
 
 #[test]
+fn way_out_of_format_1_changes_no_other_pool() {
+    let cluster = used_node();
+    let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
+    let own_id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
+    let note = json!({"formatVersion": 1, "clusterId": own_id, "properties": {"log.retention.ms": "2592000000"}});
+    fs::write(cluster.path(NOTE), note.to_string()).unwrap();
+    cluster.edit(
+        "last: 253}",
+        "last: 9}\n- {statefulSet: more, roles: [broker], replicas: 1, nodeIds: {first: 10, last: 19}}",
+    );
+    cluster.edit("formed: false", "formed: true");
+
+    let variable = ("KAFKA_LOG_RETENTION_MS", "2592000000");
+    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &[&format!("records, write `{}={}`", variable.0, variable.1)]);
+    assert_exit(&cluster.init(&[POD_VARIABLE, variable]), 0, &[]);
+}
+
+#[test]
 fn live_change_is_noted_and_its_removal_is_not() {
     let cluster = used_node();
     let _sidecar = start_sidecar(&cluster, &[]);

@@ -19,8 +19,13 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
             let now = pool_properties(update.now, pool, update.variables_of(pool));
             findings.extend(shorter_retentions([&before, &now], update.now, pool));
             findings.extend(pool_retention::check(update, pool));
+            if !update.variables.contains_key(&pool.stateful_set) {
+                let leaving = update.before.pools.iter().filter(|other| update.now.pool(&other.stateful_set).is_none());
+                let running = leaving.filter(|other| update.variables.contains_key(&other.stateful_set));
+                findings.extend(check_new_pool(update, pool, running));
+            }
         } else {
-            findings.extend(check_new_pool(update, pool));
+            findings.extend(check_new_pool(update, pool, update.before.pools.iter()));
         }
     }
 
@@ -71,12 +76,12 @@ pub(crate) fn new_pool_refusals(
 
 /// Without the chart, the variables of the pool are not known yet, and the review of its StatefulSet compares it. That
 /// review cannot see a pool that leaves the settings now, nor that a line has had no reader.
-fn check_new_pool(update: SettingsUpdate<'_>, pool: &Pool) -> Vec<Finding> {
+fn check_new_pool<'a>(update: SettingsUpdate<'_>, pool: &Pool, others: impl Iterator<Item = &'a Pool>) -> Vec<Finding> {
     let variables = update.variables.get(&pool.stateful_set);
     let new = pool_properties(update.now, pool, variables.map_or(&[], |lines| &lines.next));
 
     let mut findings = Vec::new();
-    for other in update.before.pools.iter().filter(|other| other.roles.is_broker()) {
+    for other in others.filter(|other| other.roles.is_broker()) {
         let mut running = pool_properties(update.before, other, update.variables_of(other));
         running.of_other_roles.retain(|line| !update.before.pools.iter().any(|one| line.is_for(one.roles)));
         let refusals = new_pool_refusals([&running, &new], other, update.now, pool);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::{Finding, Reason};
+use crate::cluster::image::profile::ImageProfile;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::pool::Pool;
@@ -30,7 +31,10 @@ pub struct VariableLines {
     pub next: Vec<PropertyLine>,
     /// During a rollout: those of each earlier template that pods may still have.
     pub outdated: Vec<Vec<PropertyLine>>,
+    /// `None` if the StatefulSet does not exist.
+    pub profile: Option<ImageProfile>,
     pub has_pods: bool,
+    pub is_available: bool,
 }
 
 /// What a node connects to another one for.
