@@ -175,8 +175,6 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
     let (_, value) = find_variable(kafka, EXTRA_ARGS)?;
     let console = cluster::console_log_options(run_folder);
     let rest = value.strip_prefix(SERVER_ARGUMENTS)?.trim_start();
-    // Manifests that 0.8.0 has injected have it.
-    let rest = rest.trim_start_matches("-loggc ");
     let rest = rest.strip_prefix(console.as_str()).or_else(|| rest.strip_prefix(MARKER_OPTION))?;
 
     let options = Vec::from_iter(rest.split_whitespace());

@@ -121,14 +121,12 @@ fn levels_reach_init_or_are_reported_as_without_effect() {
 }
 
 #[test]
-fn log_of_the_garbage_collector_is_off_also_after_0_8_0() {
+fn log_of_the_garbage_collector_is_off() {
     let own_options = "env: [{name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=30 -Dlog4j2.configurationFile=/a}]";
     for manifest in [fixture("openshift-no-user"), with_kafka_field(&fixture("openshift-no-user"), own_options)] {
         let result = injected(&manifest);
         assert!(!result.contains("-loggc"), "{result}");
-        let earlier = replaced(&result, "-name kafkaServer ", "-name kafkaServer -loggc ");
-        assert_eq!(template(&injected(&earlier)), template(&result));
-        assert!(!run(&["uninject"], &earlier).0.contains("EXTRA_ARGS"));
+        assert!(!run(&["uninject"], &result).0.contains("EXTRA_ARGS"));
     }
 }
 
