@@ -21,6 +21,9 @@ pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 
 pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
+/// A part of the refusal to remove the last ACL of a resource.
+pub(crate) const OPEN_TO_ALL: &str = "is open to all once it has no ACL";
+
 /// What both refusals of a further CA in the nodes' `trust` advise.
 pub const LISTENER_FOR_OTHER_CAS: &str =
     "a listener of its own for the clients of that CA, as COMPANY in docs/how-to/other-clients.md#clients-of-other-cas";
@@ -88,7 +91,8 @@ pub fn broker_lines(cluster: &Cluster) -> Vec<PropertyLine> {
 
 pub(crate) fn is_open_without_acls(cluster: &Cluster, user_lines: &[PropertyLine]) -> bool {
     let line = user_lines.iter().rfind(|line| line.key == ALLOW_EVERYONE_KEY);
-    cluster.authorizer != Authorizer::None && line.is_some_and(|line| line.value.trim().eq_ignore_ascii_case("true"))
+    let may_be_true = |line: &PropertyLine| line.value.trim().eq_ignore_ascii_case("true") || line.value.contains("${");
+    cluster.authorizer != Authorizer::None && line.is_some_and(may_be_true)
 }
 
 pub(crate) fn listeners_of_anonymous_super_users(cluster: &Cluster) -> impl Iterator<Item = &Listener> {

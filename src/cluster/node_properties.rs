@@ -121,8 +121,9 @@ pub(crate) fn pool_refusals(
 ) -> Vec<String> {
     let refuse = |message: &str| format!("init would refuse the next pod: {message}");
     let is_new = |name: &str| {
-        let had_tokens =
-            before.listener(name).is_some_and(|one| one.sasl_mechanisms.contains(&SaslMechanism::OauthBearer));
+        let port = cluster.listener(name).map(|listener| listener.port);
+        let mut earlier = before.listeners.iter().filter(|one| one.name == name || Some(one.port) == port);
+        let had_tokens = earlier.any(|one| one.sasl_mechanisms.contains(&SaslMechanism::OauthBearer));
         !had_tokens || before.pool(&pool.stateful_set).is_none()
     };
     match check_pool(cluster, pool, namespace, variable_lines, UnseenInputs::Properties) {

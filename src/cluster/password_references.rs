@@ -9,10 +9,9 @@ use crate::base::{Finding, Reason};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
-use crate::cluster::plain_handler::{JAAS_KEY, PLAIN_HANDLER, VALIDATOR_KEY};
+use crate::cluster::plain_handler::{JAAS_KEY, PLAIN_HANDLER, VALIDATOR_KEY, has_plain_nodes};
 use crate::cluster::property_check::property_warning;
 use crate::cluster::property_keys::references_in;
-use crate::kafka::JaasEntry;
 
 /// An option `user_NAME` of a JAAS line.
 pub struct ReferencedPassword<'a> {
@@ -59,9 +58,11 @@ pub fn placeholder_findings(properties: &BTreeMap<&str, &str>, has_unseen_provid
 pub fn placeholders_of_other_roles(cluster: &Cluster, own: &BTreeMap<&str, &str>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for line in cluster.properties.all_lines().iter().filter(|line| !own.contains_key(line.key.as_str())) {
-        for ReferencedPassword { user, text, .. } in referenced_passwords(&line.key, &line.value) {
-            if is_placeholder(text, |_| true) && is_login_of_cluster(cluster, &line.key, &line.value, user) {
-                findings.push(placeholder_finding(&line.key, user));
+        for password in referenced_passwords(&line.key, &line.value) {
+            if is_placeholder(password.text, |_| true)
+                && is_login_of_cluster(cluster, &line.key, &line.value, &password)
+            {
+                findings.push(placeholder_finding(&line.key, password.user));
             }
         }
     }
@@ -97,23 +98,30 @@ pub fn has_provider(properties: &BTreeMap<&str, &str>, name: &str) -> bool {
     is_listed && properties.contains_key(format!("config.providers.{name}.class").as_str())
 }
 
-/// Whether nodes or agents may log in as this `user` of the JAAS `line` with this `key`.
-pub fn is_login_of_cluster(cluster: &Cluster, key: &str, line: &str, user: &str) -> bool {
+/// Whether nodes or agents may log in with this `password` of the JAAS `line` with this `key`.
+pub fn is_login_of_cluster(cluster: &Cluster, key: &str, line: &str, password: &ReferencedPassword<'_>) -> bool {
     let mut logins = cluster.agent.sasl.iter();
-    let is_of_agent = logins.any(|login| login.mechanism == SaslMechanism::Plain && login.username == user);
-    (is_of_agent && listener_between_nodes(cluster, key).is_some()) || is_login_of_nodes(cluster, key, line, user)
+    let is_of_agent = logins.any(|login| login.mechanism == SaslMechanism::Plain && login.username == password.user);
+    (is_of_agent && listener_between_nodes(cluster, key).is_some()) || is_login_of_nodes(cluster, key, line, password)
 }
 
-/// The same for the nodes alone.
-pub fn is_login_of_nodes(cluster: &Cluster, key: &str, line: &str, user: &str) -> bool {
-    let Some(listener) = listener_between_nodes(cluster, key) else { return false };
-    if listener.sasl_mechanisms.first() != Some(&SaslMechanism::Plain) {
-        return false;
-    }
+/// The same for the nodes alone. If a line does not show their user, each super user may be theirs.
+pub fn is_login_of_nodes(cluster: &Cluster, key: &str, line: &str, password: &ReferencedPassword<'_>) -> bool {
+    let Some(listener) = listener_between_nodes(cluster, key).filter(|one| has_plain_nodes(one)) else { return false };
+    let is_super_user = cluster.super_users.contains(&format!("User:{}", password.user));
+    let mut lines = [line].into_iter().chain(cluster.login_of_brokers(listener));
+    lines.any(|line| logs_in_with(line, password).unwrap_or(is_super_user))
+}
 
-    let Ok(entry) = JaasEntry::parse(line) else { return true };
-    let is_own_user = entry.option("username").is_some_and(|name| name == user || name.contains("${"));
-    is_own_user || cluster.has_unknown_node_users(listener)
+/// If a name is a reference, the password decides: an unresolved text admits only a node that sends the same text.
+fn logs_in_with(line: &str, password: &ReferencedPassword<'_>) -> Option<bool> {
+    let options = jaas_options(line);
+    let option = |wanted: &str| options.iter().rfind(|(name, ..)| *name == wanted).map(|(_, text, _)| *text);
+    let user = option("username")?;
+    if user.contains("${") || password.user.contains("${") {
+        return Some(user == password.user || option("password")? == password.text);
+    }
+    Some(user == password.user)
 }
 
 fn listener_between_nodes<'a>(cluster: &'a Cluster, jaas_key: &str) -> Option<&'a Listener> {
@@ -121,13 +129,27 @@ fn listener_between_nodes<'a>(cluster: &'a Cluster, jaas_key: &str) -> Option<&'
     listeners.find(|listener| listener.mechanism_key(SaslMechanism::Plain, JAAS_KEY) == jaas_key)
 }
 
-/// This does not use `JaasEntry`, because a line with unquoted references is valid only after Kafka has resolved them.
 pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassword<'a>> {
     let mut passwords = Vec::new();
     if !key.ends_with("sasl.jaas.config") {
         return passwords;
     }
 
+    for (name, text, span) in jaas_options(line) {
+        let references = Vec::from_iter(references_in(text));
+        if let Some(user) = name.strip_prefix("user_")
+            && (!references.is_empty() || names_variable(text))
+        {
+            passwords.push(ReferencedPassword { user, text, references, span });
+        }
+    }
+    passwords
+}
+
+/// The name, the value and the place of each option. This does not use `JaasEntry`, because a line with unquoted references
+/// is valid only after Kafka has resolved them.
+fn jaas_options(line: &str) -> Vec<(&str, &str, Range<usize>)> {
+    let mut options = Vec::new();
     let mut rest = line;
     while let Some(found) = rest.find(['=', '"', '\'']) {
         let (before, from_found) = rest.split_at(found);
@@ -143,16 +165,9 @@ pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassw
 
         let (value, following) = split_value(after.trim_start());
         rest = following;
-
-        let text = value.trim_matches(['"', '\'']);
-        let references = Vec::from_iter(references_in(value));
-        if let Some(user) = name.trim_matches(['"', '\'']).strip_prefix("user_")
-            && (!references.is_empty() || names_variable(text))
-        {
-            passwords.push(ReferencedPassword { user, text, references, span: start..line.len() - rest.len() });
-        }
+        options.push((name.trim_matches(['"', '\'']), value.trim_matches(['"', '\'']), start..line.len() - rest.len()));
     }
-    passwords
+    options
 }
 
 /// Kafka expands none of these forms. The kubelet keeps `$(NAME)` if no earlier variable has that name.

@@ -102,7 +102,7 @@ pub(super) fn token_defects(
     let lookup = |key: &str| values.get(key).map(|value| value.trim());
 
     let mut listeners = token_listeners(Some(version), &lookup);
-    listeners.retain(|listener| !is_new(listener.name) || listener.unverified_keys().is_empty());
+    listeners.retain(|listener| !is_new(listener.name) || !listener.may_await_keys());
     let findings = listeners.iter().flat_map(|listener| listener.findings(version));
     let defects = findings.filter(|finding| finding.is_refusal() || finding.reason == Reason::TokenLoginClosed);
     defects.map(|finding| finding.message).collect()
@@ -219,8 +219,22 @@ impl<'a> TokenListener<'a, '_> {
         Some(property_warning(Reason::UnsignedTokensAccepted, &message))
     }
 
+    /// Whether it lacks nothing but keys, and either starts closed or shows not even their address.
+    fn may_await_keys(&self) -> bool {
+        let lacks_keys = self.handler() == Some(CLOSING_HANDLER) || self.value(JWKS_KEY).is_none();
+        lacks_keys && self.wants_beside_keys().is_empty() && self.jwt_validator() != Some(JwtValidator::Client)
+    }
+
     /// What Kafka needs to start, and does not have.
     fn wants_for_start(&self) -> Vec<String> {
+        let mut wants = self.wants_beside_keys();
+        if !matches!(self.jwt_validator(), None | Some(JwtValidator::Client)) && !self.starts_without_keys() {
+            wants.extend(self.missing_keys());
+        }
+        wants
+    }
+
+    fn wants_beside_keys(&self) -> Vec<String> {
         let mut wants = Vec::new();
 
         if self.has_wrong_handler() {
@@ -231,9 +245,6 @@ impl<'a> TokenListener<'a, '_> {
         }
         if self.lacks_own_login() {
             wants.push("the option unsecuredLoginStringClaim_sub=\"unused\" in its JAAS line".to_owned());
-        }
-        if !matches!(self.jwt_validator(), None | Some(JwtValidator::Client)) && !self.starts_without_keys() {
-            wants.extend(self.missing_keys());
         }
         wants
     }

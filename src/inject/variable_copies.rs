@@ -21,21 +21,38 @@ pub(super) fn copies(kafka: &KafkaContainer<'_>, of_agent: &[Value]) -> Vec<Valu
         }
 
         let copy_name = format!("{COPY_PREFIX}{name}");
-        let value = text(variable, "value").unwrap_or_default();
+        let value = referring_to(&copies, text(variable, "value").unwrap_or_default());
         if let Some(source) = variable.get("valueFrom") {
             copies.push(json!({"name": copy_name, "valueFrom": source}));
         } else if [EXTRA_ARGS, KAFKA_OPTS].contains(&name) {
             // The injection changes their other options.
             let list = value.split_whitespace().rfind(|option| option.starts_with(ALLOWED_URLS_OPTION));
             copies.extend(list.map(|list| json!({"name": copy_name, "value": list})));
-        } else if !value.is_empty() {
+        } else if value.is_empty() {
+            // The API server stores no empty value.
+            copies.push(json!({"name": copy_name}));
+        } else {
             copies.push(json!({"name": copy_name, "value": value}));
         }
     }
 
     let command = Vec::from_iter(kafka.list("command").iter().chain(kafka.list("args")).filter_map(Value::as_str));
-    if command.first().is_some_and(|program| !program.contains("kafka-server-start")) {
-        copies.push(json!({"name": COMMAND_COPY_VARIABLE, "value": command.join(" ")}));
+    let command = referring_to(&copies, &command.join(" "));
+    let is_of_shell = |word: &str| matches!(word.rsplit('/').next(), Some("sh" | "bash" | "-c" | "-ec" | "exec"));
+    let program = command.split_whitespace().find(|word| !is_of_shell(word));
+    if program.is_some_and(|program| !program.contains("kafka-server-start")) {
+        copies.push(json!({"name": COMMAND_COPY_VARIABLE, "value": command}));
     }
     copies
+}
+
+/// Points each `$(NAME)` at its copy. For the kubelet, `$$` is a literal dollar sign.
+fn referring_to(copies: &[Value], value: &str) -> String {
+    let mut parts = Vec::from_iter(value.split("$$").map(str::to_owned));
+    for name in copies.iter().filter_map(|copy| text(copy, "name")?.strip_prefix(COPY_PREFIX)) {
+        for part in &mut parts {
+            *part = part.replace(&format!("$({name})"), &format!("$({COPY_PREFIX}{name})"));
+        }
+    }
+    parts.join("$$")
 }

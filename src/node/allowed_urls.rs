@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster;
 use crate::cluster::{ALLOWED_URLS_OPTION, JWKS_KEY, ServerProperties};
-use crate::node::references::{ReferenceResolver, ReferenceTarget};
+use crate::node::references::ReferenceResolver;
 
 const URL_KEYS: [&str; 2] = [JWKS_KEY, "sasl.oauthbearer.token.endpoint.url"];
 
@@ -16,7 +15,8 @@ pub(super) fn jvm_arguments(properties: &ServerProperties, environment: &BTreeMa
     let values = properties.values();
     let resolver = ReferenceResolver { properties: &values, environment, has_all_variables: true };
     let of_urls = values.iter().filter(|(key, url)| URL_KEYS.iter().any(|end| key.ends_with(end)) && !url.is_empty());
-    let urls = Vec::from_iter(of_urls.map(|(_, url)| resolved(url, &resolver)));
+    // The kubelet may have expanded a `$(NAME)` only for Kafka.
+    let urls = Vec::from_iter(of_urls.map(|(_, url)| resolver.resolved(url).filter(|url| !url.contains("$("))));
 
     let words = environment.values().flat_map(|value| value.split(ALLOWED_URLS_OPTION).skip(1));
     let lists = words.filter_map(|after| after.trim_start_matches(['"', '\'']).split([' ', '\n', '"', '\'']).next());
@@ -30,15 +30,6 @@ pub(super) fn jvm_arguments(properties: &ServerProperties, environment: &BTreeMa
         arguments.push(format!("{ALLOWED_URLS_OPTION}{}", Vec::from_iter(all).join(",")));
     }
     arguments.iter().map(|argument| format!("\"{}\"\n", argument.replace('\\', r"\\").replace('"', "\\\""))).collect()
-}
-
-fn resolved(value: &str, resolver: &ReferenceResolver<'_>) -> Option<String> {
-    let mut text = value.to_owned();
-    for (provider, place) in cluster::references_in(value) {
-        let ReferenceTarget::Value(found) = resolver.resolve(provider, place) else { return None };
-        text = text.replace(&format!("${{{provider}:{place}}}"), &found);
-    }
-    Some(text)
 }
 
 /// The options of the JVM in an `EXTRA_ARGS` from `envFrom`, which the injected variable hides. The first arguments are for

@@ -21,6 +21,7 @@ use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, OWN_PROV
 use crate::node::allowed_urls::jvm_arguments;
 use crate::node::password_file::{password_warning, read_password, read_store_password};
 use crate::node::plain_users::omit_users_without_password;
+use crate::node::references::resolve_empty_issuers;
 use crate::pki::StorePassword;
 use crate::program::{CommandError, Exit, print_note};
 use crate::state::{RecoveryRecord, StateRecord};
@@ -267,6 +268,7 @@ pub fn server_properties(
     let of_other_roles = lines.extract_if(.., |line| !line.is_for(node.pool.roles)).collect();
     let has_unseen_providers = pod.environment.contains_key(OWN_PROVIDERS_VARIABLE);
     let omissions = folder.map(|_| omit_users_without_password(cluster, &mut lines, &pod.environment));
+    resolve_empty_issuers(&mut lines, &pod.environment);
 
     let mut checked = cluster::node_properties(cluster, &context, lines, unseen)?;
     checked.properties = checked.properties.with_other_roles(of_other_roles);

@@ -34,12 +34,12 @@ pub(super) fn omit_users_without_password(
         for password in cluster::referenced_passwords(&line.key, &line.value).into_iter().rev() {
             let is_placeholder = cluster::is_placeholder(password.text, may_have_provider);
             let cause = if is_placeholder {
-                if cluster::is_login_of_cluster(cluster, &line.key, &line.value, password.user) {
+                if cluster::is_login_of_cluster(cluster, &line.key, &line.value, &password) {
                     continue;
                 }
                 "a placeholder that nothing has replaced"
             } else if password.references.iter().any(is_missing) {
-                if cluster::is_login_of_nodes(cluster, &line.key, &line.value, password.user) {
+                if cluster::is_login_of_nodes(cluster, &line.key, &line.value, &password) {
                     warnings.push(cluster::placeholder_finding(&line.key, password.user));
                     continue;
                 }

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+use crate::cluster::{PropertyLine, ServerProperties};
 use crate::kubernetes::{COMMAND_COPY_VARIABLE, COPY_PREFIX};
 use crate::{cluster, kafka};
 
@@ -27,7 +28,29 @@ pub(super) enum ReferenceTarget {
     Unknown,
 }
 
+/// Empties each expected issuer that refers to an empty text, so that the rules for tokens see it. Kafka then checks no
+/// issuer (`ConfigurationUtils.validateString`).
+pub(super) fn resolve_empty_issuers(lines: &mut [PropertyLine], environment: &BTreeMap<String, String>) {
+    let properties = ServerProperties::of_user(lines.to_vec());
+    let resolver = ReferenceResolver { properties: &properties.values(), environment, has_all_variables: true };
+    for line in lines.iter_mut().filter(|line| line.key.ends_with("sasl.oauthbearer.expected.issuer")) {
+        if resolver.resolved(&line.value).is_some_and(|issuer| issuer.trim().is_empty()) {
+            line.value.clear();
+        }
+    }
+}
+
 impl ReferenceResolver<'_> {
+    /// `None` unless each reference has a value.
+    pub(super) fn resolved(&self, value: &str) -> Option<String> {
+        let mut text = value.to_owned();
+        for (provider, place) in cluster::references_in(value) {
+            let ReferenceTarget::Value(found) = self.resolve(provider, place) else { return None };
+            text = text.replace(&format!("${{{provider}:{place}}}"), &found);
+        }
+        Some(text)
+    }
+
     /// `place` is `key` or `path:key`.
     pub(super) fn resolve(&self, provider: &str, place: &str) -> ReferenceTarget {
         let class = self.properties.get(format!("config.providers.{provider}.class").as_str());

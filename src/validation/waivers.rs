@@ -10,6 +10,7 @@
 //! (`src/webhook/chart_settings.rs`). The checks of StatefulSets and Services are in the other files of this module.
 
 use crate::base::{Finding, Reason};
+use crate::cluster::OPEN_TO_ALL;
 use crate::kubernetes::ACCEPT_ANNOTATION;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +55,17 @@ impl Waiver {
         }
     }
 
+    /// The annotation that the first ACL of a resource has needed must not admit the removal of the last.
+    pub(super) fn is_for(self, finding: &Finding) -> bool {
+        let opens = finding.reason == Reason::OtherClientsAffected && finding.message.contains(OPEN_TO_ALL);
+        if matches!(self, Self::Annotation | Self::NewAnnotation) && opens {
+            return self == Self::NewAnnotation;
+        }
+        self.reasons().contains(&finding.reason)
+    }
+
     pub(super) fn covers(self, finding: &Finding) -> bool {
-        finding.is_refusal() && self.reasons().contains(&finding.reason)
+        finding.is_refusal() && self.is_for(finding)
     }
 
     /// Turns the refusals that it covers into warnings.

@@ -104,6 +104,34 @@ fn list_stays_if_an_address_may_depend_on_it() {
 }
 
 #[test]
+fn copies_of_variables_have_the_values_of_kafka() {
+    let env = format!(
+        "env: [{{name: IDP, value: a}}, {{name: URL, value: 'https://$(IDP)/$$(IDP)'}}, {{name: EMPTY, value: ''}}, \
+         {{name: KAFKA_OPTS, value: '{OPTION}$(URL)'}}]"
+    );
+    let pod = template(&injected(&manifest_with(&env)));
+    let variables = pod["spec"]["initContainers"][0]["env"].as_array().unwrap();
+    let copy = |name: &str| variables.iter().find(|one| one["name"] == format!("KRAFTLET_COPY_OF_{name}")).unwrap();
+    assert_eq!(copy("URL")["value"], "https://$(KRAFTLET_COPY_OF_IDP)/$$(IDP)");
+    assert_eq!(copy("KAFKA_OPTS")["value"], format!("{OPTION}$(KRAFTLET_COPY_OF_URL)"));
+    assert!(copy("EMPTY")["value"].is_null());
+
+    assert!(arguments(ENV_FROM, &[(KEYS, "${env:URL}"), ("URL", "https://$(IDP)")]).is_empty());
+}
+
+#[test]
+fn shell_that_only_starts_kafka_hides_no_variable() {
+    let field = |before: &str| {
+        format!(
+            "env: [{{name: URL, value: 'https://a'}}, {{name: {KEYS}, value: '${{env:URL}}'}}]\n        \
+             command: [sh, -c, '{before}exec /opt/kafka/bin/kafka-server-start.sh /run/kraftlet/server.properties']"
+        )
+    };
+    assert_eq!(arguments(&field(""), &[]), ["urls=https://a"]);
+    assert!(arguments(&field(". /etc/variables; "), &[]).is_empty());
+}
+
+#[test]
 fn extra_arguments_of_env_from_still_reach_the_jvm() {
     let found = arguments(ENV_FROM, &[(KEYS, "https://a"), ("EXTRA_ARGS", r"-name a -loggc -Db=c\d -Xss1m")]);
     assert_eq!(found, [r"-Db=c\\d", "-Xss1m", "urls=https://a"]);

@@ -249,6 +249,13 @@ async fn change_may_not_leave_tokens_unverified() {
     commit("", &settings("4.4.0", &[handler])).await.unwrap();
     commit("", &settings("4.4.0", &[keys, claims])).await.unwrap();
     assert_refused("", &settings("4.4.0", &[keys, claims, &format!("{handler}s")]), "does not start").await;
+    let without_audience = settings("4.4.0", &[handler, keys, "sasl.oauthbearer.expected.issuer: a"]);
+    assert_refused("", &without_audience, "expected.audience").await;
+    assert_refused("", &settings("4.4.0", &[&handler.replace("@.", "@.secured.")]), "want the class").await;
+
+    // A port that had tokens is not new.
+    let with_own_keys = settings("4.4.0", &[&format!("listener.name.t.{keys}"), claims]);
+    assert_refused(&with_own_keys, &with_own_keys.replace("name: T,", "name: U,"), "listener U rejects all").await;
 
     for (release, rest) in [("4.4.0", &[][..]), ("3.9.2", &[keys])] {
         let working = settings(release, &[keys, claims]);

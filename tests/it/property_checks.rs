@@ -16,6 +16,8 @@ const HANDLER: &str = "oauthbearer.sasl.server.callback.handler.class";
 const UNSECURED: &str = "@.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url=file:/keys\n";
 const CLAIMS: &str = "sasl.oauthbearer.expected.issuer=a\nsasl.oauthbearer.expected.audience=b\n";
+const ENV_PROVIDER: &str =
+    "config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n";
 const AGENT_LOGIN: &str =
     "agent: {sasl: {mechanism: PLAIN, username: agent, passwordFile: FOLDER/password}}\nsuperUsers: ['User:agent']\n";
 
@@ -406,6 +408,64 @@ fn without_the_jar_a_missing_variable_omits_its_user() {
         let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
         assert!(written.contains("user_node") && !written.contains("hunter2"), "{written}");
         assert_eq!(written.contains("user_a"), is_kept, "{variable}");
+    }
+}
+
+#[test]
+fn missing_variable_of_the_nodes_stops_only_a_new_cluster() {
+    for (user, quote) in [("node", "\""), ("${env:U}", "\""), ("${env:U}", "")] {
+        let lines = format!(
+            "{ENV_PROVIDER}listener.name.internal.plain.sasl.jaas.config={PLAIN} username={quote}{user}{quote} \
+             password=\"${{env:N}}\" user_node=\"${{env:N}}\" user_gone=\"${{env:GONE}}\";"
+        );
+        let cluster = cluster_with(&listeners(&sasl("PLAIN"), TLS), &lines);
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["User:node", "[PasswordIsPlaceholder]"]);
+        assert_exit(&cluster.init(&[POD_VARIABLE, ("N", "hunter2")]), 0, &[]);
+
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+        let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
+        assert!(written.contains("user_node") && !written.contains("user_gone"), "{written}");
+    }
+}
+
+#[test]
+fn controllers_spare_only_the_users_of_nodes() {
+    let key = "listener.name.controller.plain.sasl.jaas.config";
+    let line = |user: &str| {
+        let users = r#"user_own="${env:OWN}" user_broker="${env:BROKER}" user_gone="${env:GONE}""#;
+        format!(r#"{PLAIN} username="{user}" password="${{env:{}}}" {users};"#, user.to_uppercase())
+    };
+    let of_brokers = |user: &str| format!("properties: {}\n", json!({"broker": {key: line(user)}}));
+    let listeners = listeners(TLS, TLS).replace("[controllers]", &format!("[controllers], {}", sasl("PLAIN")));
+
+    for (settings, has_other_user) in
+        [(of_brokers("own"), false), (of_brokers("broker"), true), ("superUsers: ['User:broker']\n".to_owned(), true)]
+    {
+        let cluster = LocalCluster::new(&["--mode", "dedicated"]);
+        cluster.edit("kind: KafkaCluster\n", &format!("kind: KafkaCluster\n{listeners}{settings}"));
+        fs::create_dir(cluster.path("properties")).unwrap();
+        let lines = format!("{ENV_PROVIDER}{key}={}", line("own"));
+        fs::write(cluster.path("properties/controller.properties"), lines).unwrap();
+
+        let pod = ("POD_NAME", "demo-controller-0");
+        assert_exit(&cluster.init(&[pod, ("OWN", "a"), ("BROKER", "b"), ("GONE", "c")]), 0, &[]);
+        assert_exit(&cluster.init(&[pod]), 0, &[]);
+
+        let written = fs::read_to_string(cluster.path("pods/demo-controller-0/run/server.properties")).unwrap();
+        assert!(written.contains("user_own") && !written.contains("user_gone"), "{written}");
+        assert_eq!(written.contains("user_broker"), has_other_user, "{written}");
+        assert_eq!(written.contains("PlainHandler$BetweenNodes"), !has_other_user, "{written}");
+    }
+}
+
+#[test]
+fn issuer_that_refers_to_an_empty_variable_closes_the_listener() {
+    let lines = format!("{ENV_PROVIDER}{KEYS}sasl.oauthbearer.expected.issuer=${{env:I}}");
+    let cluster = cluster_with(&listeners(TLS, &sasl("OAUTHBEARER")), &lines);
+    cluster.edit("kafkaVersion: 4.4.0", "kafkaVersion: 3.9.2");
+    for (issuer, is_closed) in [("a", false), ("", true), (" ", true)] {
+        assert_exit(&cluster.init(&[POD_VARIABLE, ("KRAFTLET_COPY_OF_I", issuer)]), 0, &[]);
+        assert_eq!(written(&cluster, HANDLER).ends_with(".SaslServerCallbackHandler"), is_closed, "{issuer:?}");
     }
 }
 

@@ -366,6 +366,26 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
     commit(&with_right("a").replace("]}]", "], keepAcls: true}]"), open).await.unwrap();
 }
 
+#[tokio::test]
+async fn annotation_of_a_first_acl_admits_no_removal_of_a_last() {
+    for value in ["true", "'${env:OPEN}'"] {
+        let accepted = |topics: &str| {
+            let mut map = config_map(&format!(
+                "properties: {{all: {{allow.everyone.if.no.acl.found: {value}}}}}\n\
+                 clients: {{allow: [{{principal: 'User:CN=a', consume: [{topics}]}}]}}"
+            ));
+            map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
+            map
+        };
+        update(&accepted("a"), &accepted("a, b"), Some(true)).await.unwrap();
+        let refusal = update(&accepted("a, b"), &accepted("a"), Some(true)).await.unwrap_err();
+        assert!(
+            refusal.contains("is open to all") && refusal.contains("an existing annotation is ignored"),
+            "{refusal}"
+        );
+    }
+}
+
 /// Each pattern is absent, stays, or is removed. Kafka opens a topic if no ACL matches its name.
 #[tokio::test]
 async fn removal_is_refused_exactly_if_it_opens_a_topic() {
