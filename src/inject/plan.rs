@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::base::Reason;
 use crate::base::reporting::quoted;
-use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, Pool};
+use crate::cluster::{AgentSettings, Cluster, ConfiguredSource, ImageProfile, Pool};
 use crate::inject::agent_containers::{AgentVolumes, InjectionConfig};
 use crate::inject::injection_request::AttachRequest;
 use crate::inject::mount::AgentMounts;
@@ -272,6 +272,10 @@ fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), In
 fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<String> {
     let (name, image, version) = (kafka.name, text(kafka.container, "image")?, cluster.kafka_version);
     let (major, minor) = kafka.image_release().filter(|found| *found != version.release)?;
+    // No Kafka before 3 has KRaft for production, so such a tag of an unknown image is its owner's own number.
+    if major < 3 && ImageProfile::of_image(image).is_none() {
+        return None;
+    }
     let found = format!("the image {image} has Kafka {major}.{minor}");
     let support = match format!("{major}.{minor}").parse::<KafkaVersion>() {
         Ok(release) if release.is_known() => "",

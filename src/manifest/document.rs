@@ -77,10 +77,12 @@ impl<'a> ManifestDocument<'a> {
 }
 
 impl ManifestObject<'_> {
-    /// The message, after the kind and the name of this object.
+    /// The message, after the kind and the name of this object, unless it begins with them.
     pub(crate) fn about(&self, message: impl Display) -> String {
         let name = self.value.pointer("/metadata/name").and_then(Value::as_str).unwrap_or("without a name");
-        format!("{} {name}: {message}", text(self.value, "kind").unwrap_or("object"))
+        let object = format!("{} {name}", text(self.value, "kind").unwrap_or("object"));
+        let message = message.to_string();
+        if message.starts_with(&format!("{object} ")) { message } else { format!("{object}: {message}") }
     }
 
     pub(crate) fn refusal(&self, reason: Reason, message: impl Display) -> InjectionRefusal {

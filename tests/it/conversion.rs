@@ -233,7 +233,7 @@ fn unrecognised_stateful_set_is_listed_and_can_be_named() {
     let former = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "orders"}, "spec": spec})
         .to_string();
 
-    assert_refused(&former, &["the manifests have orders", "--roles NAME=broker,controller"]);
+    assert_refused(&former, &["the manifests have orders", "--roles NAME=broker,controller", "--kafka-version"]);
     convert(&former, &["--roles", "orders=broker,controller"]);
 }
 
@@ -329,17 +329,37 @@ fn init_container_that_deletes_on_the_disk_is_refused() {
         "find /disk -name meta.properties -exec rm {} +",
         "ls -d /disk/* | xargs rm -r",
         "su kafka -c 'rm -r /disk/log'",
+        "test -f /a || { cd /disk/log && find -mindepth 1 -delete; }",
+        "find -L /disk/log -mindepth 1 -delete",
+        "find /disk -name lost+found -prune -or -name meta.properties -exec rm {} +",
+        "out=$(rm -rfv /disk/log)",
+        "echo \"wiped `rm -rfv /disk/log | wc -l` files\"",
+        "mv /disk/log/* /tmp",
+        "rsync -a --delete /empty/ /disk/",
+        "cd /tmp; rm -r ../disk/log",
+        "rm -r disk/log; cd /tmp",
+        "{ echo version=1; } > /disk/log/meta.properties",
+        ": > /disk/log/meta.properties",
+        "sed -i s/a/b/ /disk/log/meta.properties",
     ] {
         assert_refused(&former(command), &["the init container first may delete files on Kafka's disk"]);
     }
     for command in [
         "chown -R 1000:1000 /disk; mkdir -p /disk/log && chmod 700 /disk/log",
-        "D=/disk; rm -rf $D/lost+found/ /tmp/a /disks; echo rm /disk",
-        "find /disk -name lost+found -exec rm -r {} +; find /certs -name 'xx*' -delete",
+        "D=/disk; rm -rf $D/lost+found/ /tmp/a /disks; echo done",
+        "cd /disk && rm -rf lost+found 2>/dev/null || true; chown -R $(id -u) /disk",
     ] {
         let converted = convert(&former(command), &[]);
         assert_eq!(converted.pod()["spec"]["initContainers"][0]["name"], "first");
         assert!(!converted.notes.contains("container first"), "{}", converted.notes);
+    }
+    for command in [
+        "find /certs -name 'xx*' -delete",
+        "cd /tmp; wget example.com/a.tgz; tar xf a.tgz; rm a.tgz; mv /tmp/a.jar /disk/plugins",
+        "grep version /disk/log/meta.properties > /tmp/version",
+        "out=$(wipe /disk)",
+    ] {
+        convert(&former(command), &[]).assert_notes(&["the init container first stays"]);
     }
 }
 
@@ -414,7 +434,16 @@ fn new_cluster_tolerates_what_the_former_one_did() {
     let brokers = with_variable(&brokers, "KAFKA_DEFAULT_REPLICATION_FACTOR", "2");
     let converted = convert(&format!("{brokers}---\n{controllers}"), &[]);
     let want = json!({"default.replication.factor": "2", "min.insync.replicas": "1", "num.partitions": "6"});
-    assert_eq!(converted.settings()["properties"]["controller"], want);
+    assert_eq!(converted.settings()["properties"], json!({"all": want}));
+    assert!(
+        !converted.notes.contains("do not get it") && !converted.notes.contains("not the brokers'"),
+        "{}",
+        converted.notes
+    );
+
+    let controllers = with_variable(&controllers, "KAFKA_MIN_INSYNC_REPLICAS", "2");
+    convert(&format!("{brokers}---\n{controllers}"), &[])
+        .assert_notes(&["StatefulSet meta: its min.insync.replicas is not the brokers'"]);
 }
 
 #[test]
@@ -760,6 +789,48 @@ fn variable_that_had_no_effect_does_not_shorten_the_retention() {
 }
 
 #[test]
+fn unsafe_variable_that_may_have_had_no_effect_is_never_silent() {
+    let former = |lines: &str, name: &str, value: &str| {
+        with_variable(&with_files(&format!("{lines}\nkafka-server-start.sh f"), &[]), name, value)
+    };
+    let (minutes, open) = ("KAFKA_LOG_RETENTION_MINUTES", "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND");
+    for (line, name, value) in [
+        (format!("dev && echo log.retention.minutes=${minutes} >> f"), minutes, "5"),
+        (format!("echo \"Starting with log.retention.minutes=${minutes}\""), minutes, "5"),
+        (format!("dev && echo allow.everyone.if.no.acl.found=${open} >> f"), open, "true"),
+    ] {
+        assert_refused(&former(&line, name, value), &[name, "remove it and each line that uses it, convert"]);
+    }
+    convert(&with_files("kafka-server-start.sh f", &[]), &[]);
+    convert(&former(&format!("echo log.retention.minutes=${minutes} >> f"), minutes, "20160"), &[]);
+
+    // Without the variable, these are refused with the advice to add it.
+    for lines in [
+        ": <<'OLD'\necho log.retention.minutes=5 >> f\nOLD".to_owned(),
+        format!("dev && echo log.retention.minutes=${{{minutes}:-1}} >> f"),
+    ] {
+        convert(&former(&lines, minutes, "5"), &[]).assert_notes(&["the new one gets \"log.retention.minutes=5\""]);
+    }
+
+    let computed = "echo \"log.retention.hours=$((DAYS*24))\" >> f";
+    assert_refused(&former(computed, "KAFKA_LOG_RETENTION_MS", "60000"), &["add \"log.retention.ms=60000\" to"]);
+    convert(&former(computed, "KAFKA_LOG_RETENTION_HOURS", "24"), &[])
+        .assert_notes(&["gets \"log.retention.hours=24\"; lines that may not have applied have", "$((DAYS*24))"]);
+}
+
+#[test]
+fn tag_of_the_owner_is_not_taken_for_a_release() {
+    let converted = convert(&changed(&[(IMAGE, "example.com/ours:1.12.0")]), &["--kafka-version", "3.9.1"]);
+    assert!(!converted.notes.contains("Kafka 1.12"), "{}", converted.notes);
+}
+
+#[test]
+fn warning_of_the_check_names_its_stateful_set_once() {
+    let converted = convert(&changed(&[("Parallel", "OrderedReady")]), &[]);
+    converted.assert_notes(&["warning: StatefulSet orders starts its pods one after the other"]);
+}
+
+#[test]
 fn properties_on_a_disk_are_refused() {
     let former = with_files("kafka-server-start.sh /in/server.properties", &[("server.properties", "")]);
     convert(&former, &[]);
@@ -919,6 +990,10 @@ fn policy_is_added_only_for_ports_that_would_be_closed() {
     let dns = json!({"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53}]});
     let with_dns = added(json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [dns]}));
     assert_eq!(with_dns.unwrap()["egress"].as_array().unwrap().len(), 2);
+    let outside = json!({"to": [{"ipBlock": {"cidr": "192.0.2.1/32"}}], "ports": [{"port": 53, "protocol": "UDP"}]});
+    let with_other_dns = added(json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [outside]}));
+    assert_eq!(with_other_dns.unwrap()["egress"][2], dns);
+    assert_eq!(added(json!({"podSelector": {}, "policyTypes": ["Egress"], "egress": [{}]})), None);
     let egress = json!([{"to": system, "ports": [{"port": 9643}]}, {"to": nodes, "ports": node_ports}, dns]);
     let want = json!({"podSelector": pods, "policyTypes": ["Egress"], "egress": egress});
     assert_eq!(added(json!({"podSelector": {}, "policyTypes": ["Egress"]})), Some(want));

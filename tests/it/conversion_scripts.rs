@@ -137,6 +137,17 @@ fn safe_retention_passes_in_every_place() {
 }
 
 #[test]
+fn short_retention_that_a_script_only_passes_on_is_refused_in_every_place() {
+    for place in PLACES {
+        let steps =
+            place.replace("COMMAND", "echo log.retention.minutes=$KAFKA_LOG_RETENTION_MINUTES >> node.properties");
+        let manifests = with_files(&format!("{PROLOGUE}{steps}\n{START}\n"), &[]);
+        let output = run(&with_variable(&manifests, "KAFKA_LOG_RETENTION_MINUTES", "5"), &[]);
+        assert_exit(&output, 64, &["KAFKA_LOG_RETENTION_MINUTES may have had no effect"]);
+    }
+}
+
+#[test]
 fn retention_that_never_applied_is_not_invented() {
     let line = "echo \"log.retention.minutes=5\"";
     for steps in [

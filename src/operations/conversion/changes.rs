@@ -16,7 +16,7 @@ pub(super) struct ManifestChanges {
     pub report: ConversionReport,
 }
 
-/// The lines for standard error. They have names, and no values.
+/// The lines for standard error. They have no value of a Secret, and no password.
 #[derive(Default)]
 pub(super) struct ConversionReport {
     /// The names of the objects of one kind that share a message.

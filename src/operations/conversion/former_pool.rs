@@ -179,15 +179,13 @@ impl<'a> FormerPool<'a> {
 /// Such a container runs before `kraftlet-init`. What it spared, such as the former cluster id, is now different.
 fn deleting_containers(pod: &Value, config: &FormerConfig, disks: &PodDisks<'_>) -> impl Iterator<Item = String> {
     let all = list(pod.get("spec"), "initContainers").iter().zip(&config.init_scripts);
-    let kept = all.filter(|(_, scripts)| !scripts.formats_storage);
-    kept.filter(|(container, scripts)| script_steps::deletes_in(scripts, &disks.paths_in(container))).map(
-        |(container, _)| {
-            let name = text(container, "name").unwrap_or_default();
-            format!(
-                "the init container {name} may delete files on Kafka's disk at each start; remove it, or that command"
-            )
-        },
-    )
+    all.filter_map(|(container, scripts)| {
+        let name = text(container, "name").unwrap_or_default();
+        let may_destroy = script_steps::may_destroy(scripts, &disks.paths_in(container), text(container, "workingDir"));
+        let risk = "may delete files on Kafka's disk, or write meta.properties, at each start";
+        (may_destroy && !scripts.formats_storage)
+            .then(|| format!("the init container {name} {risk}; remove it, or that command"))
+    })
 }
 
 /// Whether an object is mounted where Kafka, its entry point or a script finds properties or another script. Most Secrets

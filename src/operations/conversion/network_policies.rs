@@ -57,8 +57,9 @@ pub(super) fn add(
             added.extend(client_rules(&rules, pool, client_ports));
         }
         // The address of the resolver differs between clusters, and may be one of the machine (NodeLocal DNSCache).
-        if !is_ingress && !rules.iter().any(|rule| allows_dns(rule)) {
-            added.push(json!({"ports": [{"port": DNS_PORT, "protocol": "UDP"}, {"port": DNS_PORT}]}));
+        let dns = json!({"ports": [{"port": DNS_PORT, "protocol": "UDP"}, {"port": DNS_PORT}]});
+        if !is_ingress && !rules.contains(&&dns) && !rules.contains(&&json!({})) {
+            added.push(dns);
         }
 
         if !added.is_empty() {
@@ -110,20 +111,6 @@ fn client_rules(rules: &[&Value], pool: &FormerPool<'_>, client_ports: &[u16]) -
         added.extend((!closed.is_empty()).then_some(rule));
     }
     added
-}
-
-/// Whether an egress rule is one for DNS, or allows all ports in `kube-system`.
-fn allows_dns(rule: &Value) -> bool {
-    let (peers, ports) = (list(Some(rule), "to"), list(Some(rule), "ports"));
-    let is_dns =
-        |port: &Value| text(port, "protocol") == Some("UDP") && port.get("port").is_none_or(|is| *is == DNS_PORT);
-    let has_resolver = |peer: &Value| {
-        let namespaces = peer.get("namespaceSelector");
-        namespaces.is_some()
-            && selects(namespaces, &json!({NAME_LABEL: "kube-system"}))
-            && selects(peer.get("podSelector"), &json!({"k8s-app": "kube-dns"}))
-    };
-    ports.iter().any(is_dns) || (ports.is_empty() && (peers.is_empty() || peers.iter().any(has_resolver)))
 }
 
 fn port_list(ports: &[u16]) -> Value {

@@ -65,6 +65,7 @@ impl Conversion {
         let controller_ids = settings::controller_ids(&pools);
         warn_of_other_voters(&mut changes, first, controller_ids.len());
         replication::name_new_defaults(&mut changes, &pools, first);
+        replication::warn_of_other_minimum(&mut changes, &pools, first);
         warn_of_other_sets(&mut changes, &all, &pools, first);
         let has_secret = all.iter().copied().chain(&changes.added).any(|one| text(one, "kind") == Some(SECRET));
         add_next_steps(&mut changes.report, has_secret);

@@ -25,8 +25,10 @@ pub(super) struct FormerProperties {
     pub dead_variables: BTreeSet<String>,
     /// The keys of scripts and templates whose values are not carried over.
     pub unread: Vec<String>,
-    /// The keys for which the former Kafka may have had another value.
+    /// The harmless keys for which the former Kafka may have had another value.
     pub doubtful: Vec<String>,
+    /// The same for critical keys, each with a text that has the values.
+    pub doubtful_critical: BTreeMap<String, String>,
     /// The critical keys that are left out because they had no effect. A new cluster refuses such lines.
     pub dead_keys: BTreeSet<String>,
     pub log_dirs: Option<String>,
@@ -156,8 +158,8 @@ impl PropertyChoice<'_> {
             let own = Vec::from_iter(rest.extract_if(.., |one| one.key() == key));
             let chosen = match variable_for(&key, &own) {
                 Some(variable) => {
-                    let is_doubtful = self.check_variable(variable, all)?;
-                    properties.doubtful.extend(is_doubtful.then(|| key.clone()));
+                    let doubt = self.check_variable(variable, all, &rest)?;
+                    properties.doubtful_critical.extend(doubt.map(|values| (key.clone(), values)));
                     variable
                 }
                 None => match self.choose(&own, &rest)? {
@@ -217,21 +219,16 @@ impl PropertyChoice<'_> {
         ))
     }
 
-    /// A variable wins over scripts and files. Returns whether the former Kafka may have had another value.
-    fn check_variable(&self, variable: &PropertyStatement, all: &KeyStatements<'_>) -> Result<bool, String> {
+    /// A variable wins over scripts and files. Returns the values if the former Kafka may have had another one.
+    fn check_variable(
+        &self,
+        variable: &PropertyStatement,
+        all: &KeyStatements<'_>,
+        larger: &KeyStatements<'_>,
+    ) -> Result<Option<String>, String> {
         let name = variable.variable.as_deref().unwrap_or_default();
         let may_be_ignored = self.config.may_ignore_variables(self.profile) || self.config.scripts.unsets(name);
         let others = Vec::from_iter(all.iter().copied().filter(|one| one.source != StatementSource::Variable));
-        if others.is_empty() {
-            if may_be_ignored && !is_directory(variable.key()) && !self.is_as_safe_as_default(variable) {
-                return Err(format!(
-                    "the variable {name} may have had no effect, because the command or a mounted file bypasses the image's \
-                     entry point; remove it, convert, and add {} to the setting properties if you want it",
-                    shown([&variable].into_iter())
-                ));
-            }
-            return Ok(may_be_ignored);
-        }
 
         // No refusal asks for such a variable, so it is a leftover that the script or file has overridden.
         let overrides = |one: &&&PropertyStatement| {
@@ -247,7 +244,33 @@ impl PropertyChoice<'_> {
                 shown(stronger.into_iter())
             ));
         }
-        Ok(others.iter().any(|one| one.property.value != variable.property.value))
+
+        let is_same =
+            |one: &PropertyStatement| one.key() == variable.key() && one.property.value == variable.property.value;
+        let is_certain =
+            |one: &PropertyStatement| [StatementSource::File, StatementSource::Argument].contains(&one.source);
+        let is_risky = may_be_ignored
+            && !is_directory(variable.key())
+            && !self.is_as_safe_as_default(variable)
+            && !others.iter().any(|one| is_certain(one) && is_same(one));
+
+        // A refusal asks for the variable only if a script or file has a value of its own, in this unit or a smaller one.
+        let is_passed_on = self.config.scripts.passed_on.contains(name);
+        let is_larger = |one: &PropertyStatement| larger.iter().any(|other| other.key() == one.key());
+        let line = shown([&variable].into_iter());
+        if is_risky && others.iter().all(|one| is_larger(one) || (is_passed_on && is_same(one))) {
+            let uses = if is_passed_on { " and each line that uses it" } else { "" };
+            return Err(format!(
+                "the variable {name} may have had no effect, because the command or a mounted file bypasses the image's \
+                 entry point; remove it{uses}, convert, and add {line} to the setting properties if you want it"
+            ));
+        }
+
+        if others.is_empty() {
+            return Ok(may_be_ignored.then_some(line));
+        }
+        let is_doubtful = is_risky || others.iter().any(|one| one.property.value != variable.property.value);
+        Ok(is_doubtful.then(|| format!("{line}; lines that may not have applied have {}", shown(others.iter()))))
     }
 
     fn is_as_safe(&self, one: &PropertyStatement, other: &PropertyStatement) -> bool {

@@ -1,13 +1,14 @@
 //! The properties with which the new cluster tolerates the same failures as the former one.
 
 use crate::kafka::MIN_INSYNC_REPLICAS;
-use crate::operations::conversion::changes::ManifestChanges;
+use crate::operations::conversion::changes::{Concern, ManifestChanges};
 use crate::operations::conversion::file_objects::NamedValue;
 use crate::operations::conversion::former_pool::FormerPool;
 use crate::operations::conversion::statements::is_kafka_key;
 
 /// The active controller stores these for all brokers (KIP-966), or creates topics with them (`ControllerServer`).
-const SHARED_WITH_CONTROLLERS: [&str; 3] = [MIN_INSYNC_REPLICAS, "default.replication.factor", "num.partitions"];
+pub(super) const SHARED_WITH_CONTROLLERS: [&str; 3] =
+    [MIN_INSYNC_REPLICAS, "default.replication.factor", "num.partitions"];
 
 /// Adds to the pools' properties. The first pool has brokers.
 pub(super) fn complete(pools: &mut [FormerPool<'_>]) {
@@ -38,6 +39,21 @@ pub(super) fn name_new_defaults(changes: &mut ManifestChanges, pools: &[FormerPo
     let raised = Vec::from_iter(raised.map(|(key, value)| format!("{key}={value}"))).join(" and ");
     if !raised.is_empty() {
         changes.note(first.set, format!("it gets {raised}, where Kafka's default is 1"));
+    }
+}
+
+/// Only dedicated controllers with a value of their own can differ.
+pub(super) fn warn_of_other_minimum(changes: &mut ManifestChanges, pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
+    let Some(of_brokers) = first.properties.get(MIN_INSYNC_REPLICAS) else { return };
+    for pool in pools.iter().filter(|pool| !pool.roles.is_broker()) {
+        if pool.properties.get(MIN_INSYNC_REPLICAS).is_some_and(|own| own.value != of_brokers.value) {
+            let risk = "a controller may store its value for all brokers; want the same in all pools";
+            changes.warn(
+                Concern::Records,
+                pool.set,
+                format!("its {MIN_INSYNC_REPLICAS} is not the brokers', and {risk}"),
+            );
+        }
     }
 }
 

@@ -21,6 +21,8 @@ pub(super) struct ContainerScripts {
     pub variables: BTreeMap<String, NamedValue>,
     /// The variables that the scripts and templates refer to.
     pub referenced: BTreeSet<String>,
+    /// Those of them that are referred to without a default.
+    pub passed_on: BTreeSet<String>,
     /// Whether the command, or a script that it runs, formats the disks.
     pub formats_storage: bool,
     pub values: ScriptValues,
@@ -46,6 +48,7 @@ impl ContainerScripts {
             values: ScriptValues::new(&variables, has_all_variables),
             variables,
             referenced: BTreeSet::new(),
+            passed_on: BTreeSet::new(),
             formats_storage: false,
         };
         let mut files = objects.mounted_files(pod, container);
@@ -63,12 +66,17 @@ impl ContainerScripts {
             }
         }
 
+        let mut add_references = |text: &str| {
+            scripts.referenced.extend(references(text).map(str::to_owned));
+            let plain = references(text).filter(|name| !text.contains(&format!("{name}:-")));
+            scripts.passed_on.extend(plain.map(str::to_owned));
+        };
         for (file, _) in &scripts.property_files {
-            scripts.referenced.extend(references(&file.text).map(str::to_owned));
+            add_references(&file.text);
         }
         for command in &mut scripts.commands {
             for text in command.words.iter_mut().chain([&mut command.document]).chain(&mut command.target) {
-                scripts.referenced.extend(references(text).map(str::to_owned));
+                add_references(text);
                 *text = scripts.values.expand(text);
             }
         }

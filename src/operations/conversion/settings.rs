@@ -13,6 +13,7 @@ use crate::manifest::InjectionRefusal;
 use crate::operations::conversion::disks::PodDisks;
 use crate::operations::conversion::file_objects::NamedValue;
 use crate::operations::conversion::former_pool::FormerPool;
+use crate::operations::conversion::replication::SHARED_WITH_CONTROLLERS;
 use crate::operations::conversion::{services, stateful_set};
 
 /// More than the settings accept, so a typing error is refused before it takes much memory.
@@ -105,6 +106,15 @@ fn properties<'p>(pools: &'p [FormerPool<'_>]) -> Result<PropertyGroups<'p>, Inj
                 pool.name()
             );
             return Err(InjectionRefusal::new(Reason::PropertiesInvalid, message));
+        }
+    }
+    // Under one role, such a key would get the warning that the other roles lack it, even if their variables have it.
+    for key in SHARED_WITH_CONTROLLERS {
+        let values = BTreeSet::from_iter(pools.iter().map(|pool| pool.properties.get(key)?.public_value()));
+        if values.len() == 1
+            && let Some(value) = Vec::from_iter(groups.values_mut().filter_map(|lines| lines.remove(key))).pop()
+        {
+            groups.entry("all").or_default().insert(key, value);
         }
     }
     groups.retain(|_, lines| !lines.is_empty());

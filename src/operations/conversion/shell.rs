@@ -136,7 +136,7 @@ impl ScriptSplitter {
     fn end_command(&mut self) {
         self.end_word();
         let command = mem::take(&mut self.command);
-        if !command.words.is_empty() {
+        if !command.words.is_empty() || command.target.is_some() {
             self.commands.push(command);
         }
     }
@@ -199,7 +199,7 @@ mod tests {
         check("cat <<-'END' > a && b\nit's\n\tEND\nc", &["catit's\n", "b", "c"]);
         check("if a; then b; else c; fi; d", &["a", "b", "c", "d"]);
         check("a && b ||\n c; [ d ] && (e)", &["a", "b", "c", "[|d|]", "e"]);
-        check("a()\n{ b; }\nfunction c { d; }\n{ e; } > f", &["function|a", "b", "function|c", "d", "e"]);
+        check("a()\n{ b; }\nfunction c { d; }\n{ e; } > f", &["function|a", "b", "function|c", "d", "e", ""]);
         check("case a in\nb) c;; esac", &["case|a|in", "case|b", "c"]);
         check("a \"b", &["a|b\n"]);
     }

@@ -15,7 +15,6 @@ use crate::operations::conversion::disks::{PodDisks, path_of};
 use crate::operations::conversion::file_objects::{CONFIG_MAP, MissingSource, SECRET, variable_source};
 use crate::operations::conversion::former_pool::FormerPool;
 use crate::operations::conversion::properties::is_replaced;
-use crate::operations::conversion::scripts::is_entry_point;
 use crate::operations::conversion::statements::is_kafka_key;
 use crate::operations::conversion::{script_steps, start_command};
 use crate::workloads::KAFKA_CONTAINER;
@@ -93,10 +92,7 @@ fn remove_formatters(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
             "is removed, because it formats the disks; add its other steps again, if it has any"
         } else {
             kept.push(container);
-            if scripts.words().next().is_some()
-                && script_steps::other_programs(scripts).is_empty()
-                && !scripts.words().any(is_entry_point)
-            {
+            if script_steps::is_harmless(scripts) {
                 continue;
             }
             "stays; remove it if it formats the disks, or uses a former listener"
@@ -235,7 +231,7 @@ fn mount_disks(changes: &mut ManifestChanges, pool: &FormerPool<'_>, storage: &P
         let cause = "because all pools have the log directories and the metadata.log.dir of the first brokers";
         changes.warn(Concern::Records, pool.set, format!("its disk {name} at {path} stays unused, {cause}"));
     }
-    let is_uncertain = pool.properties.doubtful.iter().any(|key| key.starts_with("log.dir"));
+    let is_uncertain = pool.properties.doubtful_critical.keys().any(|key| key.starts_with("log.dir"));
     if is_uncertain || pool.disks.log_dirs.first() != storage.log_dirs.first() {
         let risk = "so init may not notice if the disks have data";
         changes.warn(Concern::Records, pool.set, format!("its former log directory is not carried over, {risk}"));
@@ -289,6 +285,10 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     if !properties.doubtful.is_empty() {
         let keys = properties.doubtful.join(", ");
         warn(Concern::Records, format!("check {keys}: a script or file may have given the former Kafka other values"));
+    }
+    for (key, values) in &properties.doubtful_critical {
+        let doubt = "a script or file may have given the former Kafka another value";
+        warn(Concern::Records, format!("check {key}: {doubt}; the new one gets {values}"));
     }
     if !properties.dead_keys.is_empty() {
         let keys = Vec::from_iter(properties.dead_keys.iter().map(String::as_str)).join(", ");

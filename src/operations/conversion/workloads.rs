@@ -128,7 +128,8 @@ fn check_one_cluster(
 
     let message = if pools.is_empty() && !sets.is_empty() {
         format!(
-            "no StatefulSet is recognised as Kafka, and the manifests have {sets}; name Kafka's with --roles NAME=broker,controller"
+            "no StatefulSet is recognised as Kafka, and the manifests have {sets}; name Kafka's with --roles NAME=broker,controller, \
+             and add --kafka-version unless the tag of its image is Kafka's release"
         )
     } else if pools.is_empty() {
         format!("the manifests have no StatefulSet that runs Kafka; want one, or {NEW_MANIFESTS}")
