@@ -165,8 +165,8 @@ impl Cluster {
         self.formed = if is_formed { FormedMark::Formed } else { FormedMark::NotFormed };
     }
 
-    /// Only a cluster that has formed can have recovered its quorum.
-    pub fn set_recovered(&mut self) {
+    /// For a cluster that has recovered its quorum, or that must be treated as formed.
+    pub fn set_formed(&mut self) {
         self.formed = FormedMark::Formed;
     }
 

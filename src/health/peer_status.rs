@@ -74,6 +74,8 @@ pub struct FormationReport {
     pub has_formed: bool,
     /// Since its disk was formatted as that of a new cluster. An age does not depend on the difference of two clocks.
     pub new_disk_age: Option<Duration>,
+    /// Whether its metadata log may have records. A new pod would then start without a check of its disk.
+    pub is_disk_used: bool,
 }
 
 #[derive(Deserialize)]
@@ -81,6 +83,8 @@ pub struct FormationReport {
 struct FormationFields {
     node: ClusterIdField,
     new_disk_age_ms: Option<u64>,
+    #[serde(default)]
+    had_records: bool,
     quorum: Option<LeaderField>,
 }
 
@@ -184,6 +188,7 @@ pub fn render_peer_status(snapshot: &Snapshot, now: SystemTime) -> String {
     json!({
         "node": node,
         "newDiskAgeMs": new_disk_age.and_then(|age| u64::try_from(age.as_millis()).ok()),
+        "hadRecords": snapshot.had_records,
         "quorum": quorum,
         "broker": broker,
         "stop": stop,
@@ -197,7 +202,7 @@ pub fn render_peer_status(snapshot: &Snapshot, now: SystemTime) -> String {
 }
 
 pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
-    let FormationFields { node, quorum, new_disk_age_ms } = from_json_bytes(bytes)?;
+    let FormationFields { node, quorum, new_disk_age_ms, had_records } = from_json_bytes(bytes)?;
     let has_leader = quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
     let has_lost_leader =
         quorum.is_some_and(|quorum| matches!(quorum.state, QuorumState::MajorityLost | QuorumState::Leaderless));
@@ -207,6 +212,7 @@ pub fn parse_formation(bytes: &[u8]) -> Result<FormationReport, DocumentError> {
         has_leader,
         has_formed: has_leader || has_lost_leader,
         new_disk_age,
+        is_disk_used: has_leader || had_records,
     })
 }
 

@@ -41,6 +41,9 @@ pub struct Snapshot {
     /// When `init` has formatted this node's disk as that of a new cluster, if it has.
     #[serde(default, with = "json_format", skip_serializing_if = "Option::is_none")]
     pub formatted_as_new_at: Option<SystemTime>,
+    /// Whether the metadata log had records when this agent started. Only for its peers.
+    #[serde(skip)]
+    pub had_records: bool,
     pub certificates: Vec<CertificateSnapshot>,
     pub channels: Vec<ChannelSnapshot>,
     /// When the quorum was observed last. This and the next five fields are `None` until the first observation.
@@ -425,6 +428,7 @@ impl Snapshot {
             node,
             agent,
             formatted_as_new_at: None,
+            had_records: false,
             certificates: Vec::new(),
             channels: Vec::new(),
             observed_at: None,

@@ -7,7 +7,7 @@
 use std::time::SystemTime;
 
 use crate::base::{Reason, Severity};
-use crate::cluster::ClusterNode;
+use crate::cluster::{AcceptedLoss, ClusterNode};
 use crate::health::FormationReport;
 use crate::init::advice::command_to_mark;
 use crate::init::peers::PeerAgents;
@@ -47,8 +47,14 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
             command_to_mark(inputs, inputs.cluster_id.clone())
         ));
     }
-    if peers.iter().any(|(_, report)| report.has_leader) {
-        ways.extend(steps_with_stop(inputs, ""));
+    if peers.iter().any(|(_, report)| report.is_disk_used) {
+        let advice = format!(
+            "to keep this node's records, and lose those that only {pods} has, give them empty disks again; if they are the \
+             only controller or most of them, recover the quorum after the start (docs/how-to/lost-quorum.md)"
+        );
+        ways.extend(steps_with_stop(inputs, "", &advice));
+        let accept = AcceptedLoss::instruction(&inputs.node.pod.to_string(), SystemTime::now());
+        ways.push(format!("instead, and only if {pods} has copied its records from the other nodes: {accept}"));
     } else {
         let flag = inputs.namespace_flag();
         ways.push(format!(
@@ -70,7 +76,7 @@ pub(crate) fn keep_refusal(error: CommandError, inputs: &NodeInputs, wanted: &De
         let (pod, flag) = (&inputs.node.pod, inputs.namespace_flag());
         vec![format!("the other nodes have had a leader, so set it, and run `kubectl delete pod {pod}{flag}`")]
     } else {
-        steps_with_stop(inputs, ", and only then set it")
+        steps_with_stop(inputs, ", and only then set it", NEW_QUORUM_ADVICE)
     };
     if inputs.node.namespace.is_none() {
         let note = inputs.run_folder.join(UNMARKED_FILE);
@@ -93,11 +99,11 @@ impl RunningPeers {
     }
 }
 
-fn steps_with_stop(inputs: &NodeInputs, after_stop: &str) -> Vec<String> {
+fn steps_with_stop(inputs: &NodeInputs, after_stop: &str, while_stopped: &str) -> Vec<String> {
     let (name, flag) = (&inputs.cluster.name, inputs.namespace_flag());
     vec![
         format!("stop all pods with `kubectl kraftlet stop {name}{flag} --confirm`{after_stop}"),
-        NEW_QUORUM_ADVICE.to_owned(),
+        while_stopped.to_owned(),
         format!("then start the pods with `kubectl kraftlet start {name}{flag}`"),
     ]
 }

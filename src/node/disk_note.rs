@@ -96,13 +96,25 @@ impl DiskNote {
     /// For the sidecar's end. The next pod may not mount an emptied directory, and may have no other broker to ask.
     pub fn note_empty_dirs(inputs: &NodeInputs) {
         let Ok(wanted) = required_storage(inputs) else { return };
-        let is_in_use = quorum::observe_log_dirs(&wanted.log_dirs).iter().any(|dir| dir.lock == LogDirLock::Held);
-        let mut note = Self::read(&wanted);
-        if is_in_use || note.log_dirs.len() < 2 {
+        if quorum::observe_log_dirs(&wanted.log_dirs).iter().all(|dir| dir.lock != LogDirLock::Held) {
+            Self::set_empty(&wanted, storage::is_without_replicas);
+        }
+    }
+
+    /// For the sidecar's start. If only its container has restarted, Kafka may fill such a directory again.
+    pub fn forget_empty_dirs(inputs: &NodeInputs) {
+        if let Ok(wanted) = required_storage(inputs) {
+            Self::set_empty(&wanted, |_| false);
+        }
+    }
+
+    fn set_empty(wanted: &DesiredStorage, is_empty: fn(&Path) -> bool) {
+        let mut note = Self::read(wanted);
+        if note.log_dirs.len() < 2 {
             return;
         }
         for dir in &mut note.log_dirs {
-            dir.was_empty = storage::is_without_replicas(&dir.path);
+            dir.was_empty = is_empty(&dir.path);
         }
         // The sidecar can write only to this disk. Without the note, `init` asks the other brokers.
         let _ = note.write_in(&wanted.metadata_log_dir);
@@ -125,10 +137,12 @@ impl NotedLogDir {
         Self { template, path: path.to_owned(), directory_id: directory_id(path), was_empty: false }
     }
 
-    /// Another disk at the same path is an empty one, which has its own check. The same disk may have another path.
-    fn is_among(&self, paths: &[PathBuf]) -> bool {
-        let is_same_disk = |path: &Path| self.directory_id.is_some() && self.directory_id == directory_id(path);
-        paths.iter().any(|path| *path == self.path || is_same_disk(path))
+    /// The same disk may have another path. Another disk at the same path is an empty one, which has its own check, unless it
+    /// is one of the `noted` disks.
+    fn is_among(&self, paths: &[PathBuf], noted: &[Self]) -> bool {
+        let is_at = |dir: &Self, path: &Path| dir.directory_id.is_some() && dir.directory_id == directory_id(path);
+        let has_new_disk = paths.contains(&self.path) && !noted.iter().any(|dir| is_at(dir, &self.path));
+        has_new_disk || paths.iter().any(|path| is_at(self, path))
     }
 }
 
@@ -138,8 +152,10 @@ impl DroppedLogDir {
             return None;
         }
         let noted = DiskNote::read(wanted).log_dirs;
-        let may_have_replicas = |dir: &NotedLogDir| !dir.was_empty && !storage::is_without_replicas(&dir.path);
-        let dropped = noted.iter().find(|dir| !dir.is_among(&wanted.log_dirs) && may_have_replicas(dir))?;
+        let is_seen_empty =
+            |dir: &NotedLogDir| dir.directory_id == directory_id(&dir.path) && storage::is_without_replicas(&dir.path);
+        let may_have_replicas = |dir: &NotedLogDir| !dir.was_empty && !is_seen_empty(dir);
+        let dropped = noted.iter().find(|dir| !dir.is_among(&wanted.log_dirs, &noted) && may_have_replicas(dir))?;
         let path = dropped.path.display();
         let subject = format!("broker {} has run with log directory {path}, which the settings lack", wanted.node_id);
         Some(Self { subject, former_templates: noted.into_iter().map(|dir| dir.template).collect() })
@@ -151,7 +167,7 @@ impl DroppedLogDir {
         let accept = AcceptedLoss::instruction(&inputs.node.pod.to_string(), SystemTime::now());
         let ways_out = [
             format!(
-                "to keep its records, mount its volume, and set `logDirs: {}` in storage",
+                "to keep its records, mount its volume, and set `logDirs: {}` in storage; a broker that has run without that volume since needs it empty",
                 json!(self.former_templates)
             ),
             format!("only if it was emptied, or to lose its records on all replicas: {accept}"),

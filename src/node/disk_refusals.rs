@@ -104,7 +104,7 @@ fn check_formed_mark(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(),
     };
     let message = format!(
         "{cause}; a node with an empty disk may run as that of a new cluster, and would erase the replicas on this one; \
-         want `formed: true` in the settings, and then a new pod"
+         want all pods stopped, and only then `formed: true` in the settings"
     );
     Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message))
 }

@@ -363,7 +363,7 @@ fn with_mounted_identity(path: &Path, mut cluster: Cluster) -> Result<Cluster, C
     }
     let read = |file: &PathBuf| RecoveryRecord::decode(&cluster::read_file(file)?, cluster.required_id()?);
     if StateRecord::Recovery.files(path).iter().flat_map(read).any(|record| record.epoch().is_some()) {
-        cluster.set_recovered();
+        cluster.set_formed();
     }
     Ok(cluster)
 }

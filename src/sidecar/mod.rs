@@ -39,7 +39,7 @@ use crate::agent::SidecarContext;
 use crate::agent_api::{AgentServerContext, PeerCheckRequest};
 use crate::base::Reason;
 use crate::kubernetes::RUN_FOLDER_VARIABLE;
-use crate::node::{AttachArgs, InputArgs};
+use crate::node::{AttachArgs, DiskNote, InputArgs};
 use crate::operations::{access, membership, recovery};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::quorum::ProgressResult;
@@ -164,6 +164,9 @@ async fn run_loops(
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));
     loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs, is_new_pod));
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));
+    if let Some(inputs) = &context.inputs {
+        DiskNote::forget_empty_dirs(inputs);
+    }
     let node_id = context.channels.node_id;
     context
         .publisher
@@ -177,7 +180,7 @@ async fn run_loops(
     }
     loops.shutdown().await;
     if let Some(inputs) = &context.inputs {
-        crate::node::DiskNote::note_empty_dirs(inputs);
+        DiskNote::note_empty_dirs(inputs);
     }
     // This drops the snapshot's only writer, so requests that wait for a change get their response: a preStop call
     // is answered even when the agent is stopped before Kafka.

@@ -26,7 +26,7 @@ use crate::pki::RenewPoint;
 use crate::program::{CommandError, Exit};
 use crate::reload::{NodeChannels, read_node};
 use crate::sidecar::start_warnings;
-use crate::{agent_api, cluster, health, node};
+use crate::{agent_api, cluster, health, node, storage};
 
 pub(crate) struct SidecarSetup {
     pub context: SidecarContext,
@@ -166,8 +166,10 @@ fn new_publisher(
     let mut snapshot = Snapshot::new(node, agent);
     let names = certificate_stores.iter().map(|one| BoundedText::new(&one.profile().name));
     snapshot.certificates = names.map(|name| CertificateSnapshot::new(name, now)).collect();
-    let storage = inputs.and_then(|inputs| required_storage(inputs).ok());
-    snapshot.formatted_as_new_at = storage.and_then(|storage| DiskNote::read(&storage).formatted_as_new_at);
+    if let Some(wanted) = inputs.and_then(|inputs| required_storage(inputs).ok()) {
+        snapshot.formatted_as_new_at = DiskNote::read(&wanted).formatted_as_new_at;
+        snapshot.had_records = storage::has_metadata_records(&wanted.metadata_log_dir);
+    }
     snapshot.bootstrap_address = inputs.and_then(bootstrap_address).map(BoundedText::new);
     SnapshotPublisher::new(snapshot)
 }

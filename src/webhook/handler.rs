@@ -312,17 +312,19 @@ impl Webhook {
         let (mut settings, config) = self.injection_inputs(namespace, config_map, freshness, from).await;
         let count_read = || self.reader.count_read(namespace, from);
 
+        let change = SettingsChange { api: &self.api, request, count_read };
+
         // A pod is only the consequence of an admitted StatefulSet, and must be replaceable whatever the record says.
-        let mut warnings = Vec::new();
         if let Ok(cluster) = &mut settings
             && !is_pod
             && cluster.needs_record()
         {
-            let record = SettingsChange { api: &self.api, request, count_read }.identity(&cluster.name).await?;
             let mut marked = Cluster::clone(cluster);
-            marked.set_mark_of(record.as_ref());
-            if marked.is_formed() {
-                warnings = reinstallation::warnings(&self.api, request, &marked).await;
+            match change.identity(&cluster.name).await {
+                Ok(record) => marked.set_mark_of(record.as_ref()),
+                // A damaged record must not block the repair of a cluster, which then gets the stricter checks.
+                Err(_) if !request.old_object.is_null() => marked.set_formed(),
+                Err(refusal) => return Err(refusal),
             }
             // A cluster that was admitted without PVCs must stay changeable after it has formed.
             let stored = inject::stateful_set_warnings(&request.old_object, namespace, &marked, &config);
@@ -332,12 +334,11 @@ impl Webhook {
         }
 
         let mut plan = validation::plan_managed(request, settings.clone(), &config)?;
-        plan.warnings.splice(..0, warnings);
         if let Ok(cluster) = &settings
             && !is_pod
         {
-            let change = SettingsChange { api: &self.api, request, count_read };
             plan.warnings.extend(change.check_variables(cluster, config_map).await?);
+            plan.warnings.splice(..0, reinstallation::warnings(&self.api, request, cluster).await);
         }
         if let Ok(cluster) = &settings
             && is_pod

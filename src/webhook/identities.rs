@@ -259,6 +259,7 @@ mod tests {
             has_leader,
             has_formed: true,
             new_disk_age: None,
+            is_disk_used: false,
         })
     }
 

@@ -8,11 +8,12 @@ use crate::kubernetes::{ApiClient, object_name};
 use crate::state;
 use crate::webhook::pool_reader::has_claim;
 
-/// For a cluster that its record marks as formed. No warning if the PVCs cannot be listed, because `doctor` follows.
+/// No warning if the PVCs cannot be listed, because `doctor` follows.
 pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluster: &Cluster) -> Vec<String> {
     let AdmissionRequest { object, old_object, namespace, .. } = request;
     let has_controllers = cluster.pool(object_name(object)).is_some_and(|pool| pool.roles.is_controller());
-    if !old_object.is_null() || !has_controllers || object.pointer("/spec/volumeClaimTemplates/0").is_none() {
+    let is_installed_again = old_object.is_null() && cluster.is_formed();
+    if !is_installed_again || !has_controllers || object.pointer("/spec/volumeClaimTemplates/0").is_none() {
         return Vec::new();
     }
 
@@ -23,10 +24,11 @@ pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluste
         return Vec::new();
     }
     let name = &cluster.name;
+    let unmarked = if cluster.has_own_id { " without `formed: true`" } else { "" };
     vec![
         format!(
             "cluster {name} has formed before, but has no PVC, so no node will start; if its records are needed, restore its volumes"
         ),
-        format!("otherwise {}", state::steps_to_start_anew(Some(namespace), name)),
+        format!("otherwise {}{unmarked}", state::steps_to_start_anew(Some(namespace), name)),
     ]
 }

@@ -187,6 +187,26 @@ async fn installation_without_its_disks_gets_a_warning() {
 }
 
 #[tokio::test]
+async fn mark_in_the_settings_gets_that_warning_too() {
+    let objects = cluster(3);
+    objects.edit("/api/v1/namespaces/prod/configmaps/events", |settings| {
+        *settings = serde_json::from_str(&settings.to_string().replace("formed: false", "formed: true")).unwrap();
+    });
+    let warnings = create_set(&objects, false, |_| ()).await["warnings"].to_string();
+    assert!(warnings.contains("install it again without `formed: true`"), "{warnings}");
+}
+
+#[tokio::test]
+async fn damaged_record_blocks_no_update() {
+    let objects = cluster(3);
+    objects.put(STATE, json!({"metadata": {}, "data": {"events.identity.json": "{"}}));
+    let set = example("StatefulSet");
+    let resource = json!({"resource": "statefulsets"});
+    let request = json!({"uid": "1", "resource": resource, "namespace": "prod", "object": set, "oldObject": set});
+    assert_eq!(review(&replica(&objects), request).await["allowed"], true);
+}
+
+#[tokio::test]
 async fn deleted_mark_is_restored_without_a_new_pod() {
     let objects = cluster(3);
     // The stand-in has one response for its status and for the ends of the logs.

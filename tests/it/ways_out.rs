@@ -134,6 +134,20 @@ fn records_wait_while_a_newer_new_disk_runs() {
 }
 
 #[test]
+fn used_new_disk_is_not_advised_a_new_pod() {
+    let cluster = with_records(LocalCluster::new(&["--quorum", "static"]));
+    init(&cluster, "demo-2", 0, &[]);
+    fs::write(cluster.path(&SEGMENT.replace("demo-0", "demo-2")), "records").unwrap();
+    cluster.edit("formed: false", "formed: true");
+    let _agent = run_agent(&cluster, "demo-2");
+
+    let message = init(&cluster, "demo-0", 1, &["[EmptyDiskTakenForNew]", "give them empty disks again"]);
+    assert!(!message.contains("delete pod"), "{message}");
+    add_printed_entry(&cluster, &message);
+    init(&cluster, "demo-0", 0, &[]);
+}
+
+#[test]
 fn disk_of_the_first_start_holds_up_no_restart() {
     let cluster = with_records(LocalCluster::new(&[]));
     init(&cluster, "demo-2", 0, &[]);
@@ -207,6 +221,35 @@ fn disk_at_another_path_is_not_dropped() {
     fs::rename(cluster.path("pods/demo-0/second"), cluster.path("pods/demo-0/moved")).unwrap();
     set_log_dirs(&cluster, &log_dirs(&cluster, &["data", "moved"]));
     explain_and_init(&cluster, 0, &[]);
+}
+
+#[test]
+fn disk_that_takes_the_path_of_another_does_not_replace_it() {
+    let cluster = LocalCluster::new(ONE_NODE);
+    set_log_dirs(&cluster, &log_dirs(&cluster, &["data", "second", "third"]));
+    let cluster = with_records(cluster);
+    fs::create_dir(cluster.path("pods/demo-0/second/orders-0")).unwrap();
+
+    fs::rename(cluster.path("pods/demo-0/second"), cluster.path("unmounted")).unwrap();
+    fs::rename(cluster.path("pods/demo-0/third"), cluster.path("pods/demo-0/second")).unwrap();
+    set_log_dirs(&cluster, &log_dirs(&cluster, &["data", "second"]));
+    explain_and_init(&cluster, 2, &["[LogDirsChanged]"]);
+}
+
+#[test]
+fn directory_counts_as_empty_only_until_the_next_agent() {
+    let cluster = with_two_dirs(ONE_NODE);
+    let replica = cluster.path("pods/demo-0/second/orders-0");
+    fs::remove_dir(&replica).unwrap();
+    let mut agent = run_agent(&cluster, "demo-0");
+    std::process::Command::new("kill").arg(agent.0.id().to_string()).status().unwrap();
+    agent.0.wait().unwrap();
+
+    drop(run_agent(&cluster, "demo-0"));
+    fs::create_dir(&replica).unwrap();
+    fs::rename(cluster.path("pods/demo-0/second"), cluster.path("unmounted")).unwrap();
+    set_log_dirs(&cluster, &log_dirs(&cluster, &["data"]));
+    explain_and_init(&cluster, 2, &["[LogDirsChanged]"]);
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl NodeRecovery {
         }
         self.check_voters_are_here()?;
         if self.has_recovered() {
-            inputs.cluster.set_recovered();
+            inputs.cluster.set_formed();
         }
         if self.start == NodeStart::ControllerOnly {
             print_note(
