@@ -1,4 +1,5 @@
 //! The conversion of start scripts, compared with what the real `bash` gives to a stand-in for Kafka.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -144,10 +144,10 @@ async fn checks_of_a_stateful_set_follow_the_record_alone() {
         spec["template"]["spec"]["containers"][0]["volumeMounts"] =
             json!([{"name": "data", "mountPath": "/var/lib/kafka"}]);
     };
-    let changes: [(&dyn Fn(&mut Value), _, _); 3] = [
-        (&on_empty_dir, true, "DiskEphemeral"),
-        (&misspelt, false, "PropertiesUnused"),
-        (&hidden_disk, false, "DiskHiddenByImage"),
+    let changes = [
+        (on_empty_dir as fn(&mut Value), true, "DiskEphemeral"),
+        (misspelt, false, "PropertiesUnused"),
+        (hidden_disk, false, "DiskHiddenByImage"),
     ];
     for (change, is_refused_if_formed, reason) in changes {
         for is_formed in [false, true] {
