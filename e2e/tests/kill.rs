@@ -92,6 +92,15 @@ fn normalised_content(path: &Path, root: &Path) -> Vec<u8> {
         let (key, chain) = pki::read_keystore_pem(&bytes).unwrap();
         assert!(key.matches(&chain[0]));
         chain[0].subject().as_bytes().to_vec()
+    } else if name == "kraftlet-disks.json" {
+        // The time and the ids are different in each run, but the ids must always be those of the directories.
+        let mut note: serde_json::Value = serde_json::from_slice(&bytes).unwrap();
+        assert!(note["formattedAsNewAt"].take().is_string());
+        for dir in note["logDirs"].as_array_mut().unwrap() {
+            let meta = fs::read_to_string(Path::new(dir["path"].as_str().unwrap()).join("meta.properties")).unwrap();
+            assert!(meta.contains(dir["directoryId"].take().as_str().unwrap()));
+        }
+        note.to_string().replace(&root.display().to_string(), "@").into_bytes()
     } else if name == ACCEPTED_SETTINGS_FILE {
         // Its hash is different in each folder, but must always match the properties beside it.
         let properties = fs::read(path.with_file_name("server.properties")).unwrap();
