@@ -76,6 +76,13 @@ impl DiskNote {
     /// To be called when `plan` is applied. A failure is only a warning, so that a full disk still starts.
     pub fn update(inputs: &NodeInputs, wanted: &DesiredStorage, plan: &StoragePlan) -> Option<Finding> {
         let mut note = Self::read(wanted);
+
+        // A single node with a single directory has no peer to warn, and no directory to miss.
+        let has_one_dir = wanted.directories().len() == 1 && note.log_dirs.len() <= 1;
+        if inputs.cluster.is_single_node() && has_one_dir && plan.steps.is_empty() {
+            return None;
+        }
+
         if plan.is_new_cluster {
             note.formatted_as_new_at.get_or_insert_with(SystemTime::now);
         } else if !storage::has_metadata_records(&wanted.metadata_log_dir) {

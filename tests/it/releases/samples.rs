@@ -55,15 +55,9 @@ fn check_settings(sample: &Path) -> Vec<String> {
 fn check_disk(sample: &Path) -> Vec<String> {
     let cluster = cluster_with(&fs::read_to_string(sample.join("cluster.yaml")).unwrap());
     copy_folder(&sample.join("data"), &cluster.path(DATA_FOLDER));
-    // The note of the log directories has their paths, which differ in a copy.
-    let without_note = |mut files: std::collections::BTreeMap<std::path::PathBuf, Vec<u8>>| {
-        files.retain(|path, _| !path.ends_with("kraftlet-disks.json"));
-        files
-    };
-    let before = without_note(cluster.files(DATA_FOLDER));
+    let before = cluster.files(DATA_FOLDER);
     let mut found = Vec::from_iter(refusal("init", &cluster.init(&[POD_VARIABLE])));
-    let after = without_note(cluster.files(DATA_FOLDER));
-    if after != before {
+    if cluster.files(DATA_FOLDER) != before {
         found.push("init changes it".to_owned());
     }
     found
