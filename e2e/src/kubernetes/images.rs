@@ -38,8 +38,16 @@ const VOLUMES: [&str; 3] = ["/etc/kafka/secrets", "/var/lib/kafka/data", "/mnt/s
 
 /// The image has it under the name of each tool.
 const TOOL_SCRIPT: &str = "e2e/kubernetes/kafka-image/kafka-tool.sh";
-const TOOLS: [&str; 7] =
-    ["acls", "cluster", "configs", "console-consumer", "console-producer", "get-offsets", "topics"];
+const TOOLS: [&str; 8] = [
+    "acls",
+    "cluster",
+    "configs",
+    "console-consumer",
+    "console-producer",
+    "get-offsets",
+    "reassign-partitions",
+    "topics",
+];
 
 /// Returns the archive of `localhost/pause:1`. Its process only keeps the namespaces of a pod open.
 pub fn pause(context: &CaseContext<'_>) -> Result<PathBuf> {
