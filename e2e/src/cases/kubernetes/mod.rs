@@ -151,6 +151,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "guides/leave", COMBINED_PODS, guides::leave::run),
         case(USUAL, "guides/scaled-by-hand", &[], guides::scaled_by_hand::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "power-failure", COMBINED_PODS, power_failure::run),
+        case(USUAL, "closed-port", COMBINED_PODS, power_failure::closed_port),
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
