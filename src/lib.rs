@@ -86,6 +86,7 @@
 //! | [`operations::recovery`] | the recovery of a lost quorum |
 //! | [`operations::properties`] | the properties that change without a restart |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
+//! | [`operations::lag`] | the lag of consumer groups, for the metrics |
 //! | [`operations::rotation`] | the rotation of a CA on call |
 //! | [`operations::life`] | the commands that stop, start, enlarge and remove a cluster |
 //!

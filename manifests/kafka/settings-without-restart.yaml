@@ -2,6 +2,7 @@
 # A change of these settings restarts no pod.
 - clients
 - clusterId
+- consumerLagMetrics
 - formed
 - membership
 - metadataVersion

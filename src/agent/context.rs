@@ -70,6 +70,8 @@ pub(crate) struct NodeState {
     pub properties: watch::Sender<Option<Arc<WantedProperties>>>,
     /// The keys among them that the agent leaves to the next restart of the pod.
     pub awaiting_restart: watch::Sender<Vec<&'static str>>,
+    /// From the settings loop for the lag loop. Refused settings do not change it.
+    pub exports_lag: watch::Sender<bool>,
     /// The installed leaves that are revoked, from the access loop for the renewal loops.
     pub revoked_leaves: watch::Sender<Vec<Fingerprint>>,
     /// The certificates whose source may have a new CA, from the peer loop for the renewal loops.
@@ -103,6 +105,7 @@ impl NodeState {
             rights: watch::Sender::default(),
             properties: watch::Sender::default(),
             awaiting_restart: watch::Sender::default(),
+            exports_lag: watch::Sender::default(),
             revoked_leaves: watch::Sender::default(),
             doubtful_certificates: watch::Sender::default(),
             own_vitals: Cell::default(),

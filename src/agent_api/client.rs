@@ -28,8 +28,8 @@ use crate::clients::{MAX_CLIENTS_BYTES, NodeClients};
 use crate::cluster::host_port;
 use crate::health;
 use crate::health::{
-    CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES,
-    OrderStatus, PeerCertificate, PeerStatus, Probe, Snapshot, StopReport,
+    CLIENT_STATUS_PATH, ClientSidecarStatus, DocumentError, FormationReport, MAX_BYTES, OrderStatus, PeerCertificate,
+    PeerStatus, Probe, Snapshot, StopReport,
 };
 use crate::kafka::NodeId;
 use crate::kubernetes::ApiError;
@@ -254,9 +254,9 @@ pub async fn fetch_client_sidecar(target: &AgentTarget, deadline: Instant) -> Re
     fetch_long_document(target, AgentRequest::get(CLIENT_STATUS_PATH), deadline).await
 }
 
-/// Makes that sidecar query the signer now.
-pub async fn refresh_client_sidecar(target: &AgentTarget, deadline: Instant) -> Result<(), AgentError> {
-    let response = send_request(target, AgentRequest::post(CLIENT_REFRESH_PATH, &json!({})), deadline).await?;
+/// Sends the order with this path to that sidecar.
+pub async fn order_client_sidecar(target: &AgentTarget, path: &str, deadline: Instant) -> Result<(), AgentError> {
+    let response = send_request(target, AgentRequest::post(path, &json!({})), deadline).await?;
     require_success(target, response).map(drop)
 }
 

@@ -19,7 +19,7 @@ pub(crate) use client::NOT_QUERIED;
 pub use client::{
     AgentError, MAX_PENDING_TIME, ask_for_recovery, check_liveness, check_other_safe_to_remove, check_safe_to_remove,
     fetch_client_sidecar, fetch_clients, fetch_formation, fetch_log_ends, fetch_order_status, fetch_peer_certificates,
-    fetch_peer_status, fetch_revocations, fetch_status, fetch_stop_report, refresh_client_sidecar, send_order,
+    fetch_peer_status, fetch_revocations, fetch_status, fetch_stop_report, order_client_sidecar, send_order,
     send_revocations, wait_for_stop_report,
 };
 pub use cluster_health::{MissingPods, disagreements, evaluate_cluster, healthy_for, missing_pods_unknown, reports};

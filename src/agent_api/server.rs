@@ -141,7 +141,9 @@ pub async fn serve(listeners: AgentSockets, context: AgentServerContext, shutdow
 async fn respond(port: AgentPort, server: Arc<AgentServerState>, request: Request<Bytes>) -> HttpResponse {
     let source = request.extensions().get::<HttpCaller>().map_or(IpAddr::from([0; 4]), |caller| caller.address);
     let answer = route_response(port, server, source, request).await;
-    if port == AgentPort::Orders || is_in_pod(source) {
+    // The metrics have no messages, and their labels must stay distinct.
+    let is_metrics = answer.headers().get(hyper::header::CONTENT_TYPE).is_some_and(|kind| kind == METRICS_CONTENT_TYPE);
+    if port == AgentPort::Orders || is_in_pod(source) || is_metrics {
         return answer;
     }
     let (head, body) = answer.into_parts();

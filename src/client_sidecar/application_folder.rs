@@ -67,17 +67,19 @@ impl ClientFolder {
         (record.format == RECORD_FORMAT).then_some(InstalledClient { bundle, record })
     }
 
-    /// Installs the present trust anchors, and a new leaf if one is needed. Blocks while the signer responds.
+    /// Installs the present trust anchors, and a new leaf if one is needed or ordered. Blocks while the signer responds.
     pub(crate) fn refresh(
         &self,
         signer: &SignerClient,
         schedule: &ClientSchedule,
         installed: Option<InstalledClient>,
+        is_renewal_ordered: bool,
     ) -> Result<InstalledClient, ReportedError> {
         apply(&[DiskStep::CreateDir { path: self.state_folder(), mode: FOLDER_MODE }])?;
         let now = SystemTime::now();
         let record = installed.as_ref().map(|installed| installed.record.clone()).unwrap_or_default();
         if let Some(InstalledClient { bundle, .. }) = installed
+            && !is_renewal_ordered
             && !schedule.is_due(bundle.leaf().validity(), now)
         {
             let (anchors, access) = signer.fetch_client_trust()?;

@@ -13,6 +13,7 @@ mod application_folder;
 mod server;
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -89,6 +90,7 @@ pub fn run(args: &ClientSidecarArgs) -> Result<(), CommandError> {
         folder,
         error: Mutex::default(),
         refresh_ordered: Notify::new(),
+        is_renewal_ordered: AtomicBool::new(false),
     });
     program::block_on_server(async {
         let stop = program::termination_signal()?;
@@ -108,10 +110,12 @@ fn interrupted() -> CommandError {
 async fn renew(state: &ClientSidecarState, signer: &SignerClient, schedule: ClientSchedule, once: bool) {
     let mut failures = RenewalFailures::default();
     loop {
-        match refresh(state, signer, schedule).await {
+        let is_ordered = state.is_renewal_ordered.swap(false, Ordering::Relaxed);
+        match refresh(state, signer, schedule, is_ordered).await {
             Ok(()) if once => return,
             Ok(()) => failures = RenewalFailures::default(),
             Err(error) => {
+                state.is_renewal_ordered.fetch_or(is_ordered, Ordering::Relaxed);
                 if let Some(text) = failures.add(&error) {
                     tracing::warn!(reason = error.reason().name(), "the files are not up to date: {text}");
                 }
@@ -128,10 +132,11 @@ async fn refresh(
     state: &ClientSidecarState,
     signer: &SignerClient,
     schedule: ClientSchedule,
+    is_renewal_ordered: bool,
 ) -> Result<(), ReportedError> {
     let before = lock(&state.installed).clone();
     let (folder, signer, installed) = (state.folder.clone(), signer.clone(), before.clone());
-    let refreshed = spawn_blocking(move || folder.refresh(&signer, &schedule, installed)).await;
+    let refreshed = spawn_blocking(move || folder.refresh(&signer, &schedule, installed, is_renewal_ordered)).await;
     let after = refreshed.map_err(|error| ReportedError::retryable(Reason::RuntimeFailed, error))??;
     log_changes(before.as_ref(), &after);
     *lock(&state.installed) = Some(after);

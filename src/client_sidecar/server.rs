@@ -3,6 +3,7 @@
 //! This file does I/O.
 
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -17,7 +18,7 @@ use crate::base::{Reason, lock, network};
 use crate::client_sidecar::application_folder::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal;
 use crate::clients::PresentedCertificate;
-use crate::health::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus};
+use crate::health::{CLIENT_REFRESH_PATH, CLIENT_RENEW_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus};
 use crate::pki::Certificate;
 
 /// What the loop and the port share.
@@ -28,6 +29,8 @@ pub(crate) struct ClientSidecarState {
     pub installed: Mutex<Option<InstalledClient>>,
     pub error: Mutex<Option<BoundedText>>,
     pub refresh_ordered: Notify,
+    /// Whether the next refresh must replace the leaf.
+    pub is_renewal_ordered: AtomicBool,
 }
 
 /// A response needs only one small file in memory.
@@ -55,8 +58,12 @@ fn respond(state: &ClientSidecarState, request: &Request<Bytes>) -> HttpResponse
     match (request.method(), request.uri().path()) {
         (&Method::GET, CLIENT_STATUS_PATH) => {}
         (&Method::POST, CLIENT_REFRESH_PATH) => state.refresh_ordered.notify_one(),
+        (&Method::POST, CLIENT_RENEW_PATH) => {
+            state.is_renewal_ordered.store(true, Ordering::Relaxed);
+            state.refresh_ordered.notify_one();
+        }
         _ => {
-            let want = format!("want GET {CLIENT_STATUS_PATH} or POST {CLIENT_REFRESH_PATH}");
+            let want = format!("want GET {CLIENT_STATUS_PATH}, or POST {CLIENT_REFRESH_PATH} or {CLIENT_RENEW_PATH}");
             return refusal(StatusCode::NOT_FOUND, Reason::PathNotFound, want);
         }
     }

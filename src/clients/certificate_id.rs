@@ -63,14 +63,19 @@ impl PresentedCertificate {
 
     /// Whether the signer has issued it to a pod, whose sidecar renews it.
     pub fn is_for_pod(&self) -> bool {
-        self.serial.pod().is_some_and(|pod| pod != SerialNumber::of_pod(""))
+        self.stamped_at().is_some() && self.serial.pod() != Some(SerialNumber::of_pod(""))
     }
 
     /// The time in a serial number of the signer, or else the start of the validity, which is not later.
     pub fn issued_at(&self) -> SystemTime {
+        self.stamped_at().unwrap_or(self.not_before)
+    }
+
+    /// A random number of another CA can begin like one of the signer, but its time does not match the validity.
+    fn stamped_at(&self) -> Option<SystemTime> {
         let plausible = self.not_before..=self.not_before + MAX_BACKDATED_BY + Duration::from_secs(1);
         let stamped = read_stamp(self.serial.as_str()).map(|(_, at)| at);
-        stamped.filter(|at| plausible.contains(at)).unwrap_or(self.not_before)
+        stamped.filter(|at| plausible.contains(at))
     }
 }
 

@@ -82,18 +82,11 @@ impl ClientPolicy {
         self.matching_entry(namespace, service_account).and_then(|entry| entry.lifetime).unwrap_or(self.lifetime)
     }
 
-    /// The longest lifetime with which pods get this common name; `None` if no pod gets it.
-    pub fn lifetime_of_name(&self, name: &str) -> Option<Duration> {
-        let (namespace, account) = name.split_once('.').unwrap_or_default();
-        let is_default = self.common_name(namespace, account).is_ok_and(|found| found.as_deref() == Some(name));
-        let named = self.allowed.values().filter(|entry| entry.common_name.as_deref() == Some(name));
-        let lifetimes = named.map(|entry| entry.lifetime.unwrap_or(self.lifetime));
-        lifetimes.chain(is_default.then(|| self.lifetime(namespace, account))).max()
-    }
-
     /// Whether the pods of some service account get this common name.
     pub fn has_name(&self, name: &str) -> bool {
-        self.lifetime_of_name(name).is_some()
+        let (namespace, account) = name.split_once('.').unwrap_or_default();
+        let is_default = self.common_name(namespace, account).is_ok_and(|found| found.as_deref() == Some(name));
+        is_default || self.allowed.values().any(|entry| entry.common_name.as_deref() == Some(name))
     }
 
     /// The common names that do not depend on which service accounts exist.

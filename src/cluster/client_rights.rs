@@ -202,6 +202,6 @@ mod tests {
         let entries = "namespace: a, serviceAccount: '*', lifetime: 30d}, {namespace: a, serviceAccount: b";
         let policy = parse(entries, "").unwrap().clients.unwrap();
         assert_eq!(["b", "c"].map(|account| policy.lifetime("a", account)), [24, 720].map(Duration::from_hours));
-        assert_eq!(["a.c", "x.c"].map(|name| policy.lifetime_of_name(name)), [Some(Duration::from_hours(720)), None]);
+        assert_eq!(["a.c", "x.c"].map(|name| policy.has_name(name)), [true, false]);
     }
 }

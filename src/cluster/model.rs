@@ -67,6 +67,7 @@ pub struct Cluster {
     pub strict_properties: bool,
     pub reload: ReloadSetting,
     pub agent: AgentSettings,
+    pub consumer_lag_metrics: bool,
 }
 
 /// Whether the quorum has had a leader. The settings alone can only show that it has.

@@ -117,6 +117,10 @@ pub(crate) struct ClusterSettings {
     /// The ports of the agent, and its login.
     #[serde(default)]
     pub agent: AgentSettings,
+    /// Whether the brokers' agents export the lag of consumer groups. Their port then shows the names of groups and
+    /// topics, without a login.
+    #[serde(default)]
+    pub consumer_lag_metrics: bool,
 }
 
 /// How Kafka reloads a renewed certificate without a restart.

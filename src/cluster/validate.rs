@@ -72,6 +72,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             strict_properties: settings.strict_properties,
             reload: settings.reload,
             agent: settings.agent,
+            consumer_lag_metrics: settings.consumer_lag_metrics,
             format_empty_disk_of: settings.storage.format_empty_disk_of.iter().flat_map(|text| text.parse()).collect(),
         }),
         _ => Err(findings),

@@ -26,6 +26,7 @@ pub use checks::comparison::{
     NodeDetails, add_differences, compare_clocks, compare_links, compare_vitals, lacks_cause,
 };
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults, ipv6_disabled};
+pub use checks::denials::{LoggedDenial, denial_notes, recent_denials};
 pub use checks::events::quote_pod_warnings;
 pub use checks::formation::check_unmarked_cluster;
 pub use checks::installation::{

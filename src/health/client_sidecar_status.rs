@@ -1,4 +1,4 @@
-//! What the sidecar of an application reports to `kubectl kraftlet rotate-ca` and `revoke`.
+//! What the sidecar of an application reports to `kubectl kraftlet rotate-ca`, `renew` and `revoke`.
 
 use serde::{Deserialize, Serialize};
 
@@ -44,3 +44,6 @@ pub const CLIENT_STATUS_PATH: &str = "/v1/client/status";
 
 /// Makes the sidecar query the signer now. The response is the status before that.
 pub const CLIENT_REFRESH_PATH: &str = "/v1/client/refresh";
+
+/// The same, but the sidecar also replaces a certificate that is still current.
+pub const CLIENT_RENEW_PATH: &str = "/v1/client/renew";

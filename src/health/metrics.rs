@@ -21,6 +21,7 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::base::reporting::HealthCondition;
 use crate::base::{NamedEnum, Reason};
 use crate::clients::{FailureCause, ListenerClients};
+use crate::health::consumer_lag::{ConsumerLag, GroupSample, GroupValue, LagReading};
 use crate::health::probe;
 use crate::health::probe::Probe;
 use crate::health::snapshot::{AccessSnapshot, CertificateSnapshot, ChannelSnapshot, LogDirSnapshot, Snapshot};
@@ -94,6 +95,7 @@ pub fn render_metrics(
     }
     register_node(&mut metrics, snapshot, now);
     register_vitals(&mut metrics, snapshot);
+    register_consumer_lag(&mut metrics, snapshot, now);
     let help = "Time to compute the response of a health probe, without the network";
     metrics.register_with_unit("kraftlet_probe_duration", help, Unit::Seconds, durations);
     register_conditions(&mut metrics, &snapshot.conditions);
@@ -225,6 +227,41 @@ fn register_vitals(metrics: &mut Registry, Snapshot { vitals, peers, .. }: &Snap
         .register(metrics, single(vitals.fsync_millis.map(|millis| f64::from(millis) / 1000.0)));
     Gauge("kraftlet_peers_failing", "Nodes that do not respond to a large request, or are unstable")
         .register(metrics, single(peers.iter().filter(|link| link.failure.is_some()).count() as f64));
+}
+
+/// The series of the groups have the names and the labels of `kafka_exporter`.
+fn register_consumer_lag(metrics: &mut Registry, snapshot: &Snapshot, now: SystemTime) {
+    let is_fresh = |reading: &LagReading| now <= snapshot.clock_step.to_wall(reading.began_at) + LagReading::MAX_AGE;
+    let reading = match &snapshot.consumer_lag {
+        ConsumerLag::Off => return,
+        ConsumerLag::Read(reading) if is_fresh(reading) => Some(reading),
+        ConsumerLag::Read(_) | ConsumerLag::Unknown => None,
+    };
+    Gauge(
+        "kraftlet_consumer_lag_up",
+        "Whether this agent has a recent reading of its broker's consumer groups: 1 or 0",
+    )
+    .register(metrics, single(f64::from(reading.is_some())));
+    let Some(reading) = reading else { return };
+
+    let mut lags = Vec::new();
+    let mut members = Vec::new();
+    for GroupSample { group, value } in &reading.samples {
+        let group = ("consumergroup", group.to_string());
+        match value {
+            GroupValue::Lag { topic, records } => lags.push((vec![group, ("topic", topic.clone())], *records as f64)),
+            GroupValue::Members(count) => members.push((vec![group], *count as f64)),
+        }
+    }
+    Gauge("kafka_consumergroup_lag_sum", "Records of a topic after the offsets that a group has committed")
+        .register(metrics, lags);
+    Gauge("kafka_consumergroup_members", "The members of a consumer group").register(metrics, members);
+    Gauge("kraftlet_consumer_groups_omitted", "Groups with a series that is left out to keep the limits of a scrape")
+        .register(metrics, single(reading.omitted_groups as f64));
+    Gauge("kraftlet_consumer_groups_unreadable", "Groups with a series that is left out because its value is unknown")
+        .register(metrics, single(reading.unreadable_groups as f64));
+    Gauge("kraftlet_consumer_lag_read_duration_seconds", "Duration of the last reading of the consumer groups")
+        .register(metrics, single(reading.duration.as_secs_f64()));
 }
 
 /// The status of this node as a controller and as a broker, and what follows from it.

@@ -3,6 +3,7 @@
 mod log_level;
 mod client_sidecar_status;
 mod order;
+mod consumer_lag;
 mod snapshot;
 mod log_dir_condition;
 mod status_document;
@@ -16,7 +17,10 @@ mod watchdog;
 mod metrics;
 mod prestop;
 
-pub use client_sidecar_status::{CLIENT_REFRESH_PATH, CLIENT_STATUS_PATH, ClientEngineState, ClientSidecarStatus};
+pub use client_sidecar_status::{
+    CLIENT_REFRESH_PATH, CLIENT_RENEW_PATH, CLIENT_STATUS_PATH, ClientEngineState, ClientSidecarStatus,
+};
+pub use consumer_lag::{ConsumerLag, GroupSample, GroupValue, LagReading};
 pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, is_read_only};
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};

@@ -14,6 +14,7 @@ use crate::base::reporting::{BoundedText, HealthCondition, ReasonText, json_form
 use crate::base::{ClockStep, Reason, SteadyTime, named_enum};
 use crate::clients::ListenerClients;
 use crate::cluster::{ProcessRoles, ReloadSetting};
+use crate::health::consumer_lag::ConsumerLag;
 use crate::health::order::OrderStatus;
 use crate::kafka::NodeId;
 use crate::pki::{Certificate as X509, Fingerprint};
@@ -86,6 +87,8 @@ pub struct Snapshot {
     /// How far the running nodes have the metadata log on their disks. It has a route of its own.
     #[serde(skip)]
     pub log_ends: BTreeMap<NodeId, LogPosition>,
+    #[serde(skip)]
+    pub consumer_lag: ConsumerLag,
     /// Those that the agent sees.
     #[serde(default)]
     pub log_dirs: Vec<LogDirSnapshot>,
@@ -449,6 +452,7 @@ impl Snapshot {
             cluster_nodes: None,
             members: None,
             log_ends: BTreeMap::new(),
+            consumer_lag: ConsumerLag::Off,
             log_dirs: Vec::new(),
             unfinished: UnfinishedChanges::default(),
             access: None,

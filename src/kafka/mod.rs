@@ -43,6 +43,8 @@ pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe
 pub use protocol::describe_log_dirs::{BrokerLogDirs, LogDirSpace, PartitionSet, decode_describe_log_dirs};
 pub use protocol::describe_quorum::{QuorumInfo, ReplicaState, decode_describe_quorum};
 pub use protocol::endpoint::{Endpoint, EndpointTls};
+pub use protocol::groups::{ByGroup, CommittedOffsets};
+pub use protocol::list_groups::GroupProtocol;
 pub use protocol::list_offsets::{LogEndOffset, OFFSETS_PER_REQUEST, decode_list_offsets};
 pub use protocol::metadata_changes::{MetadataChange, PartitionChange, decode_fetch};
 pub use protocol::node_configs::NodeConfig;

@@ -20,5 +20,6 @@ pub mod outage;
 pub mod recovery;
 pub mod properties;
 pub mod access;
+pub mod lag;
 pub mod rotation;
 pub mod life;

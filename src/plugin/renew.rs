@@ -1,4 +1,4 @@
-//! `kubectl kraftlet renew`: orders the agents of a cluster to renew their certificates.
+//! `kubectl kraftlet renew`: orders the agents of a cluster, or the sidecar of an application, to renew their certificates.
 //!
 //! This file does I/O.
 
@@ -8,8 +8,10 @@ use clap::{ArgGroup, Args};
 
 use crate::agent_api::OrderKind;
 use crate::base::reporting::BoundedText;
+use crate::base::{Reason, Severity};
 use crate::on_call;
 use crate::on_call::parse_timeout;
+use crate::operations::access;
 use crate::program::CommandError;
 use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArgs, with_cluster};
 
@@ -18,21 +20,26 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
   kubectl kraftlet renew --namespace prod --all
   kubectl kraftlet renew --namespace prod events-1 --wait
   kubectl kraftlet renew --namespace prod -l role=broker
+  kubectl kraftlet renew --namespace prod --pod shop/web-5d9c7
 
 One pod renews first. When it is verified, all others renew at once. If it fails, they are skipped.
-Required permissions: list pods; get and create pods/portforward.
+Required permissions: list pods; get and create pods/portforward; with --pod of an application, get that pod and \
+forward its port.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
-#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all"]))]
+#[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod"]))]
 pub(crate) struct KubectlRenewArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
-    /// All pods of the cluster
+    /// All nodes of the cluster, and no application
     #[arg(long)]
     all: bool,
+    /// This node, or this pod of an application; --namespace remains that of the cluster
+    #[arg(long, value_name = "[NAMESPACE/]NAME", conflicts_with = "certificate")]
+    pod: Option<String>,
     /// Renew only this certificate
     #[arg(long, value_name = "NAME")]
     certificate: Option<String>,
-    /// Wait until the new certificate is verified; implied by --all and by several pods
+    /// Wait until the new certificate is verified; implied by --all, --pod and several pods
     #[arg(long)]
     wait: bool,
     /// How long to wait for each pod
@@ -47,9 +54,21 @@ pub(crate) struct KubectlRenewArgs {
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), CommandError> {
     let order = OrderKind::Renew { certificate: args.certificate.as_ref().map(BoundedText::new) };
-    with_cluster(cluster, CommandAccess::Change, async |session| {
-        let agents = args.selection.orders_ports(&session, &args.orders).await?;
-        let waits = args.wait || args.all || agents.len() > 1;
+    let result = with_cluster(cluster, CommandAccess::Change, async |session| {
+        let agents = match args.pod.as_deref().map(|pod| session.find_node(pod)) {
+            None => args.selection.orders_ports(&session, &args.orders).await?,
+            Some(Ok(node)) => vec![session.orders_port(node, args.orders.port)],
+            Some(Err((namespace, name))) => {
+                return access::renew_application(&session, namespace, name, args.timeout).await;
+            }
+        };
+        let waits = args.wait || args.all || args.pod.is_some() || agents.len() > 1;
         on_call::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
+    });
+    result.map_err(|error| match error.reason() {
+        Reason::ClusterNotFound | Reason::PodNotFound if !args.all && args.pod.is_none() => error.with_notes(vec![
+            Severity::Note.label("for an application, want --pod NAMESPACE/NAME, and the cluster's namespace in -n"),
+        ]),
+        _ => error,
     })
 }

@@ -269,6 +269,13 @@ impl ClusterSession {
         Ok(self.pods.iter().filter(is_named).collect())
     }
 
+    /// The node that `[NAMESPACE/]NAME` names, or else the namespace and the name of the other pod.
+    pub(crate) fn find_node<'a>(&'a self, pod: &'a str) -> Result<&'a ClusterPod, (&'a str, &'a str)> {
+        let (namespace, name) = pod.split_once('/').unwrap_or((self.api.namespace(), pod));
+        let node = self.pods.iter().find(|node| namespace == self.api.namespace() && node.name() == name);
+        node.ok_or((namespace, name))
+    }
+
     /// The StatefulSets, and the other owners of pods, that the cluster had when the command started.
     /// Deleted ones are omitted.
     pub(crate) async fn owners(&self) -> Result<Vec<PodOwner>, ApiError> {

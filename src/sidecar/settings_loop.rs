@@ -150,6 +150,7 @@ impl PublishedSettings {
         let accepted = if comparison.is_ok() { present.ok() } else { None };
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
         if let Some(present) = &accepted {
+            send_if_changed(&context.state.exports_lag, present.consumer_lag_metrics);
             let pool = present.pool(&started_with.node.pool.stateful_set).unwrap_or(&started_with.node.pool);
             wanted.dead_line =
                 cluster::dead_lines_of_node(present, pool, &properties).into_iter().next().map(|dead| dead.message);

@@ -201,6 +201,26 @@ fn allowed_pod_gets_all_files_and_keeps_them_at_a_restart() {
 }
 
 #[test]
+fn ordered_renewal_outlasts_a_refusal_and_has_a_new_key() {
+    let application = Application::new(ALLOWED, &[]);
+    application.run_init();
+    let first = application.leaf();
+    let mut sidecar = application.start(&[]);
+    let port = port_in(&mut sidecar.log);
+
+    application.set_clients("");
+    let before = request(port, "POST /v1/client/renew");
+    wait_for("the refusal", || request(port, "GET /v1/client/status").error);
+    application.set_clients(ALLOWED);
+    let after = refresh_until(port, "a new leaf", |status| status.leaf != before.leaf);
+
+    let renewed = application.leaf();
+    assert_eq!(after.leaf, Some(PresentedCertificate::of(&renewed)));
+    assert_eq!(after.serials.first(), before.serials.first());
+    assert_ne!(renewed.public_key(), first.public_key());
+}
+
+#[test]
 fn pod_waits_until_the_settings_allow_it() {
     let application = Application::before_first_node("", &[]);
     let not_allowed = "want {namespace: shop, serviceAccount: web} in their clients.allow, and NAMESPACE/NAME in \

@@ -205,6 +205,28 @@ fn other_pods_get_counts_and_no_names() {
     assert!(health::is_refusal_of_newer_key("0.9.0", status.conditions[1].message.as_str()));
 }
 
+#[test]
+fn other_pods_get_the_names_of_groups_unchanged() {
+    let names = ["User:a", "User:b", "a topic (b)"];
+    let reading = health::LagReading {
+        began_at: kraftlet::base::steady_now(),
+        duration: Duration::ZERO,
+        samples: names
+            .map(|name| health::GroupSample { group: name.into(), value: health::GroupValue::Members(1) })
+            .into(),
+        omitted_groups: 0,
+        unreadable_groups: 0,
+    };
+    let mut snapshot = healthy_snapshot("demo-0");
+    snapshot.consumer_lag = health::ConsumerLag::Read(reading.into());
+    let agent = TestAgent::with_snapshot(snapshot);
+
+    let metrics = send_from_proxy(agent.read, &request("GET", "/metrics", "", ""));
+    assert!(names.iter().all(|name| metrics.contains(&format!("{{consumergroup=\"{name}\"}} 1.0"))), "{metrics}");
+    let status = send_from_proxy(agent.read, &request("GET", "/v1/status", "", ""));
+    assert!(!status.contains("User:"), "{status}");
+}
+
 /// From the address of Istio's proxy, which stands for another pod.
 fn send_from_proxy(address: SocketAddr, request: &[u8]) -> String {
     run(async {

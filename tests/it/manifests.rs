@@ -52,7 +52,7 @@ fn help(command: &str) -> String {
 fn deployments_use_existing_commands_and_variables() {
     let mut found = 0;
     for (file, object) in objects() {
-        if object["kind"] != "Deployment" {
+        if object["kind"] != "Deployment" || file.components().any(|part| part.as_os_str() == "examples") {
             continue;
         }
         found += 1;

@@ -42,7 +42,7 @@ fn values<'a>(document: &'a Json, keys: &[&str]) -> Vec<&'a str> {
 /// The metrics of kraftlet that a query uses.
 fn metrics_of(query: &str) -> impl Iterator<Item = &str> {
     let words = query.split(|char: char| !(char.is_ascii_alphanumeric() || char == '_' || char == ':'));
-    words.filter(|word| word.starts_with("kraftlet_") || word.starts_with("process_"))
+    words.filter(|word| ["kraftlet_", "process_", "kafka_consumergroup_"].iter().any(|start| word.starts_with(start)))
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         check: Some(access::other_clients),
     },
     ChangeRule {
-        keys: &["membership", "pools[].maxReplicas"],
+        keys: &["consumerLagMetrics", "membership", "pools[].maxReplicas"],
         kind: ChangeKind::AtOnce,
         note: "The agents apply it.",
         check: None,

@@ -169,7 +169,7 @@ pub(super) fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
 }
 
 /// Kafka's own timestamps have no time zone, so only the one that the container runtime puts before a line is read.
-fn split_timestamp(line: &str) -> (Option<SystemTime>, &str) {
+pub(super) fn split_timestamp(line: &str) -> (Option<SystemTime>, &str) {
     let (first_word, rest) = line.split_once(' ').unwrap_or_default();
     match first_word.parse::<Timestamp>() {
         Ok(timestamp) => (Some(timestamp.into()), rest),

@@ -5,6 +5,7 @@ pub(super) mod stores;
 pub(super) mod engine;
 pub(super) mod kafka_log;
 pub(super) mod logged_errors;
+pub(super) mod denials;
 pub(super) mod disk;
 pub(super) mod clock;
 pub(super) mod listeners;

@@ -36,8 +36,11 @@ use crate::kafka::protocol::describe_log_dirs::{
 use crate::kafka::protocol::describe_quorum::{QuorumInfo, decode_describe_quorum, encode_describe_quorum};
 use crate::kafka::protocol::elect_leaders::{PREFERRED, UNCLEAN, decode_elect_leaders, encode_elect_leaders};
 use crate::kafka::protocol::endpoint::Endpoint;
-use crate::kafka::protocol::list_groups::{decode_is_loading, encode_list_no_groups};
-use crate::kafka::protocol::list_offsets::{LogEndOffset, decode_list_offsets, encode_list_offsets};
+use crate::kafka::protocol::groups::{ByGroup, CommittedOffsets};
+use crate::kafka::protocol::list_groups::{GroupProtocol, decode_is_loading, encode_list_no_groups};
+use crate::kafka::protocol::list_offsets::{
+    ANY_REPLICA, CONSUMER, LogEndOffset, decode_list_offsets, encode_list_offsets,
+};
 use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
 use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs};
 use crate::kafka::protocol::partial_response::PartialResponse;
@@ -48,7 +51,8 @@ use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
 use crate::kafka::protocol::topics::{TopicDescription, TopicReference};
 use crate::kafka::protocol::update_features::{decode_update_features, encode_update_features};
 use crate::kafka::protocol::{
-    acls, config_batches, configs, dry_runs, raft_voters, reassignments, registrations, requests, sasl, topics,
+    acls, config_batches, configs, dry_runs, groups, list_groups, raft_voters, reassignments, registrations, requests,
+    sasl, topics,
 };
 use crate::kafka::scram::ScramClientFirst;
 use crate::kafka::uuid::{ClusterId, DirectoryId, Uuid};
@@ -78,7 +82,7 @@ pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 const AGENT_PROTOCOL: &[u8] = b"kraftlet-agent";
 
 /// About 20 million partitions with three replicas.
-const MAX_ALL_TOPICS_BYTES: usize = 1 << 30;
+const MAX_LIST_BYTES: usize = 1 << 30;
 
 /// Opens a connection for a single DescribeQuorum request. `deadline` includes the DNS lookup.
 pub async fn describe_quorum(endpoint: &Endpoint, deadline: Instant) -> Result<QuorumInfo, ConnectionError> {
@@ -207,20 +211,32 @@ impl KafkaConnection {
     /// [`CLIENT_TIMEOUT`].
     pub async fn read_visible_topics(&mut self, mut add: impl FnMut(TopicDescription)) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::METADATA).await?;
+        let request = topics::encode_metadata();
+        self.read_list(api, request, topics::decode_topic_count, topics::decode_topic, |(_, topic)| add(topic)).await
+    }
+
+    /// For a response that ends with a list of any length. `decode_count` reads what precedes the first element.
+    async fn read_list<T>(
+        &mut self,
+        api: KafkaApi,
+        request: WireWriter,
+        decode_count: impl Fn(&mut WireReader<'_>) -> Result<usize, ResponseError>,
+        decode_element: impl Fn(&mut WireReader<'_>) -> Result<Option<T>, ResponseError>,
+        mut add: impl FnMut(T),
+    ) -> Result<(), ConnectionError> {
         let started_at = Instant::now();
-        let sent =
-            timeout(CLIENT_TIMEOUT, self.begin_exchange(api, topics::encode_metadata(), MAX_ALL_TOPICS_BYTES)).await;
+        let sent = timeout(CLIENT_TIMEOUT, self.begin_exchange(api, request, MAX_LIST_BYTES)).await;
         let length = sent.map_err(|_| self.timeout_error())??;
 
         let mut response = PartialResponse::new(length, api.max_response_bytes());
         let correlation_id = self.correlation_id;
         let decode_head = |reader: &mut WireReader<'_>| {
             *reader = api.response_body(reader.rest(), correlation_id)?;
-            topics::decode_topic_count(reader)
+            decode_count(reader)
         };
         for _ in 0..self.receive(api, &mut response, decode_head).await? {
-            if let Some((_, topic)) = self.receive(api, &mut response, topics::decode_topic).await? {
-                add(topic);
+            if let Some(element) = self.receive(api, &mut response, &decode_element).await? {
+                add(element);
             }
         }
         self.receive(api, &mut response, |reader| Ok(reader.skip_tagged_fields()?)).await?;
@@ -270,8 +286,44 @@ impl KafkaConnection {
 
     /// In the order of `partitions`. It does not ask for the versions first, which would take seconds on a busy broker.
     pub async fn log_end_offsets(&mut self, partitions: &[(&str, i32)]) -> Result<Vec<LogEndOffset>, ConnectionError> {
-        let request = encode_list_offsets(partitions);
+        let request = encode_list_offsets(ANY_REPLICA, partitions);
         self.send_request(KafkaApi::LIST_OFFSETS, request, |reader| decode_list_offsets(reader, partitions)).await
+    }
+
+    /// In the order of `partitions`. Only their leader answers.
+    pub async fn high_watermarks(&mut self, partitions: &[(&str, i32)]) -> Result<Vec<LogEndOffset>, ConnectionError> {
+        let request = encode_list_offsets(CONSUMER, partitions);
+        self.send_request(KafkaApi::LIST_OFFSETS, request, |reader| decode_list_offsets(reader, partitions)).await
+    }
+
+    /// Passes the consumer groups that this broker coordinates to `add`, while they arrive.
+    pub async fn list_groups(&mut self, mut add: impl FnMut(&str, GroupProtocol)) -> Result<(), ConnectionError> {
+        let api = self.require_common_version(KafkaApi::LIST_TYPED_GROUPS).await?;
+        let decode = |reader: &mut WireReader<'_>| list_groups::decode_group(reader, api.version);
+        let request = list_groups::encode_list_groups(api.version);
+        self.read_list(api, request, list_groups::decode_group_count, decode, |(name, protocol)| add(&name, protocol))
+            .await
+    }
+
+    /// The groups must all have this protocol. Those of Streams get no result.
+    pub async fn count_members(
+        &mut self,
+        protocol: GroupProtocol,
+        names: &[&str],
+    ) -> Result<ByGroup<usize>, ConnectionError> {
+        let request = groups::encode_describe_groups(names);
+        if protocol == GroupProtocol::Consumer {
+            self.send_request(KafkaApi::DESCRIBE_CONSUMER_GROUPS, request, groups::decode_consumer_members).await
+        } else {
+            self.send_request(KafkaApi::DESCRIBE_GROUPS, request, groups::decode_classic_members).await
+        }
+    }
+
+    pub async fn committed_offsets(
+        &mut self,
+        names: &[&str],
+    ) -> Result<ByGroup<Vec<CommittedOffsets>>, ConnectionError> {
+        self.send_request(KafkaApi::OFFSET_FETCH, groups::encode_offset_fetch(names), groups::decode_offset_fetch).await
     }
 
     pub async fn is_loading_groups(&mut self) -> Result<bool, ConnectionError> {

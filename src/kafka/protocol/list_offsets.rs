@@ -1,4 +1,4 @@
-//! ListOffsets: the log end offsets of the replicas on one broker.
+//! ListOffsets: the log end offsets of the replicas on one broker, or the high watermarks of those that it leads.
 //!
 //! Request 2, version 6. The principal needs DESCRIBE on the topics.
 
@@ -13,15 +13,18 @@ pub type LogEndOffset = Result<i64, ErrorCode>;
 pub const OFFSETS_PER_REQUEST: usize = 3500;
 
 /// With this id, followers respond too, and uncommitted records count (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
-const ANY_REPLICA: i32 = -2;
+pub(crate) const ANY_REPLICA: i32 = -2;
+
+/// With this id, only the leader responds, with the high watermark (`ListOffsetsRequest.CONSUMER_REPLICA_ID`).
+pub(crate) const CONSUMER: i32 = -1;
 
 const LATEST_TIMESTAMP: i64 = -1;
 const ANY_LEADER_EPOCH: i32 = -1;
 
-pub(crate) fn encode_list_offsets(partitions: &[(&str, i32)]) -> WireWriter {
+pub(crate) fn encode_list_offsets(replica_id: i32, partitions: &[(&str, i32)]) -> WireWriter {
     let mut body = WireWriter::new();
-    // The isolation level applies only to consumers.
-    body.i32(ANY_REPLICA).i8(0).compact_length(partitions.len());
+    // The isolation level is `read_uncommitted`, as for `kafka-consumer-groups.sh`.
+    body.i32(replica_id).i8(0).compact_length(partitions.len());
     for (topic, index) in partitions {
         body.compact_string(topic).compact_length(1);
         body.i32(*index).i32(ANY_LEADER_EPOCH).i64(LATEST_TIMESTAMP).no_tagged_fields().no_tagged_fields();

@@ -20,6 +20,7 @@ pub(super) mod reassignments;
 pub(super) mod describe_log_dirs;
 pub(super) mod list_offsets;
 pub(super) mod list_groups;
+pub(super) mod groups;
 pub(super) mod elect_leaders;
 pub(super) mod registrations;
 pub(super) mod acls;

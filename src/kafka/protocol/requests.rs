@@ -18,6 +18,9 @@ pub(crate) const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 /// with three replicas, and a batch of the metadata log up to 8 MiB. The sidecar's memory is limited to 64 MiB.
 const MAX_UNPAGED_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 
+/// For the offsets or the members of groups. That is enough for one group with 200,000 partitions.
+const MAX_GROUP_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
+
 /// Appears in the broker's logs and quotas.
 const CLIENT_ID: &str = "kraftlet";
 
@@ -122,6 +125,8 @@ impl fmt::Display for ErrorCode {
             3 => "UNKNOWN_TOPIC_OR_PARTITION",
             6 => "NOT_LEADER_OR_FOLLOWER",
             7 => "REQUEST_TIMED_OUT",
+            14 => "COORDINATOR_LOAD_IN_PROGRESS",
+            15 => "COORDINATOR_NOT_AVAILABLE",
             17 => "INVALID_TOPIC_EXCEPTION",
             29 => "TOPIC_AUTHORIZATION_FAILED",
             31 => "CLUSTER_AUTHORIZATION_FAILED",
@@ -158,7 +163,14 @@ impl KafkaApi {
     pub const FETCH: Self = Self { name: "Fetch", key: 1, oldest: 13, version: 13, acl: Some("ClusterAction") };
     pub const LIST_OFFSETS: Self = Self { name: "ListOffsets", key: 2, oldest: 6, version: 6, acl: Some("Describe") };
     pub const METADATA: Self = Self { name: "Metadata", key: 3, oldest: 12, version: 12, acl: Some("Describe") };
+    pub const OFFSET_FETCH: Self = Self { name: "OffsetFetch", key: 9, oldest: 8, version: 8, acl: Some("Describe") };
+    pub const DESCRIBE_GROUPS: Self =
+        Self { name: "DescribeGroups", key: 15, oldest: 5, version: 5, acl: Some("Describe") };
+    pub const DESCRIBE_CONSUMER_GROUPS: Self =
+        Self { name: "ConsumerGroupDescribe", key: 69, oldest: 0, version: 0, acl: Some("Describe") };
     pub const LIST_GROUPS: Self = Self { name: "ListGroups", key: 16, oldest: 4, version: 4, acl: None };
+    /// Version 5 adds the type of each group.
+    pub const LIST_TYPED_GROUPS: Self = Self { version: 5, ..Self::LIST_GROUPS };
     pub const CREATE_TOPICS: Self = Self { name: "CreateTopics", key: 19, oldest: 7, version: 7, acl: Some("Create") };
     pub const DESCRIBE_ACLS: Self =
         Self { name: "DescribeAcls", key: 29, oldest: 3, version: 3, acl: Some("Describe") };
@@ -207,6 +219,9 @@ impl KafkaApi {
     }
 
     pub fn max_response_bytes(self) -> usize {
+        if [Self::OFFSET_FETCH.key, Self::DESCRIBE_GROUPS.key, Self::DESCRIBE_CONSUMER_GROUPS.key].contains(&self.key) {
+            return MAX_GROUP_RESPONSE_BYTES;
+        }
         let unpaged = [Self::FETCH.key, Self::METADATA.key, Self::DESCRIBE_LOG_DIRS.key, Self::DESCRIBE_ACLS.key];
         if unpaged.contains(&self.key) { MAX_UNPAGED_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES }
     }

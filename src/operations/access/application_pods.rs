@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::agent_api::{AgentError, AgentTarget};
 use crate::base::error_chain;
 use crate::cluster::ClientPolicy;
-use crate::health::ClientSidecarStatus;
+use crate::health::{CLIENT_REFRESH_PATH, ClientSidecarStatus};
 use crate::kubernetes::{
     ApiError, ApiResource, CLIENT_ANNOTATION, CLIENT_INIT_CONTAINER, CLIENT_SIDECAR_PORT, SettingsReference,
     annotation, list, object_name, text,
@@ -53,7 +53,7 @@ pub(crate) async fn observe_clients(
         applications.extend(query_namespace(session, namespace).await?);
     }
     let now = seen.listed_at.unwrap_or_else(SystemTime::now);
-    Ok(ClientEvidence { seen, revoked, pods: applications, policy: policy.cloned(), quiet_period, now })
+    Ok(ClientEvidence { seen, revoked, pods: applications, quiet_period, now })
 }
 
 /// Makes the sidecars of these pods (`<namespace>/<name>`) query the signer now.
@@ -61,7 +61,7 @@ pub(crate) async fn order_refresh(session: &ClusterSession, pods: &[&str]) -> Ve
     let order = |pod: &&str| {
         let (namespace, name) = pod.split_once('/').unwrap_or_default();
         let target = sidecar(session, namespace, name);
-        async move { agent_api::refresh_client_sidecar(&target, Instant::now() + RESPONSE_TIMEOUT).await }
+        async move { agent_api::order_client_sidecar(&target, CLIENT_REFRESH_PATH, Instant::now() + RESPONSE_TIMEOUT).await }
     };
     program::run_concurrently(MAX_CONCURRENT_QUERIES, Vec::from_iter(pods.iter().map(order))).await
 }
@@ -131,7 +131,7 @@ async fn query_sidecar(target: AgentTarget, pod_uid: String) -> SidecarResponse 
     Ok(status)
 }
 
-fn sidecar(session: &ClusterSession, namespace: &str, pod: &str) -> AgentTarget {
+pub(super) fn sidecar(session: &ClusterSession, namespace: &str, pod: &str) -> AgentTarget {
     AgentTarget::PortForward {
         api: session.api.with_namespace(namespace),
         pod: pod.to_owned(),

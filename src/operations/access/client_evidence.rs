@@ -5,11 +5,9 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use crate::certificates::AnchorFingerprints;
-use crate::clients::{ClusterClients, FailureCause, ObservedClient, PresentedCertificate};
-use crate::cluster::ClientPolicy;
+use crate::clients::{ClusterClients, FailureCause, ObservedClient, PresentedCertificate, SerialNumber};
 use crate::health::{ClientEngineState, ClientSidecarStatus};
 use crate::on_call::{date, span};
-use crate::pki::MAX_BACKDATED_BY;
 use crate::state::RevocationList;
 
 #[derive(Debug, Clone)]
@@ -17,7 +15,6 @@ pub(crate) struct ClientEvidence {
     pub seen: ClusterClients,
     pub revoked: RevocationList,
     pub pods: Vec<ApplicationPod>,
-    pub policy: Option<ClientPolicy>,
     /// How long a client counts as present after its last connection.
     pub quiet_period: Duration,
     /// By the clocks of the nodes.
@@ -39,8 +36,15 @@ pub(crate) struct RotationHold {
     /// A pod, a principal, [`UNKNOWN_CLIENTS`] or the signer.
     pub name: String,
     pub cause: String,
-    /// Whether it is a client without the sidecar, to which a person must give new files.
-    pub needs_new_files: bool,
+    /// What a person must give to a client without the sidecar.
+    pub needs: Option<NeededFiles>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NeededFiles {
+    Certificate,
+    /// For a client without a certificate, as with SASL.
+    Truststore,
 }
 
 /// The name for the clients that the nodes may have missed.
@@ -53,15 +57,12 @@ impl ClientEvidence {
     /// The clients without the sidecar on these listeners. No observation shows which CAs they trust.
     pub(crate) fn outside_clients(&self, listeners: &BTreeSet<String>) -> Vec<RotationHold> {
         let is_outside = |client: &&ObservedClient| {
-            // A pod that has ended has no connections. So a connected client counts only if a sidecar reports its leaf.
-            let is_injected = client.certificate.as_ref().is_some_and(|one| {
-                self.pod_with(one).is_some() || (client.connections == 0 && self.is_of_sidecar(one))
-            });
-            listeners.contains(client.listener.as_str()) && !is_injected
+            let has_sidecar = client.certificate.as_ref().is_some_and(|one| self.pod_with(one).is_some());
+            listeners.contains(client.listener.as_str()) && !has_sidecar
         };
         let hold = |client: &ObservedClient| {
-            let cause = format!("it has no sidecar, so it is unknown whether it trusts the next CA{}", from(client));
-            self.hold_for(client, cause)
+            let lack = if is_of_pod(client) { "no sidecar reports its certificate" } else { "it has no sidecar" };
+            hold_for(client, format!("{lack}, so it is unknown whether it trusts the next CA{}", from(client)))
         };
         let can_connect = |client: &&ObservedClient| !self.has_expired(client);
         let mut holds = Vec::from_iter(self.usable_clients().filter(can_connect).filter(is_outside).map(hold));
@@ -86,7 +87,7 @@ impl ClientEvidence {
     pub(crate) fn old_ca_users(&self, old: &AnchorFingerprints) -> Vec<RotationHold> {
         let (of_old_ca, of_other_ca): (Vec<_>, Vec<_>) =
             self.usable_clients().partition(|client| needs_any(client, old));
-        let successors = self.last_seen_by_principal(&of_other_ca);
+        let successors = last_seen_by_principal(&of_other_ca);
         // A client that is gone may be a nightly job, unless its principal has connected with another CA since.
         let is_replaced = |gone: &ObservedClient| successors.get(&gone.principal()) >= Some(&gone.last_seen_at);
         // An idle client in a pod may still have its old leaf, unless the pod has connected with another CA.
@@ -106,9 +107,9 @@ impl ClientEvidence {
                 Some((name, status)) if is_present || !has_returned(status) => {
                     holds.insert(RotationHold::new(name, format!("{usage}; want its Kafka clients created again")));
                 }
-                None if is_present || !self.is_of_sidecar(certificate) && !is_replaced(client) => {
+                None if is_present || !is_of_pod(client) && !is_replaced(client) => {
                     let cause = format!("{usage} (serial {}){}", certificate.serial, from(client));
-                    holds.insert(self.hold_for(client, cause));
+                    holds.insert(hold_for(client, cause));
                 }
                 Some(_) | None => {}
             }
@@ -126,7 +127,7 @@ impl ClientEvidence {
     fn usable_clients(&self) -> impl Iterator<Item = &ObservedClient> {
         self.seen.clients.iter().filter(|client| {
             let is_revoked = client.certificate.as_ref().is_some_and(|one| self.is_revoked(one));
-            let is_gone = client.connections == 0 && self.has_expired(client);
+            let is_gone = client.connections == 0 && (self.has_expired(client) || self.has_pod_ended(client));
             !client.is_node && !is_revoked && !is_gone
         })
     }
@@ -144,29 +145,14 @@ impl ClientEvidence {
             || refusals.any(|one| one.cause == FailureCause::Revoked && Some(one.last_failed_at) > last_served_at())
     }
 
-    fn hold_for(&self, client: &ObservedClient, cause: String) -> RotationHold {
-        let needs_new_files = !client.certificate.as_ref().is_some_and(|one| self.is_of_sidecar(one));
-        RotationHold { needs_new_files, ..RotationHold::new(client.principal(), cause) }
-    }
-
-    /// Only certificates that no sidecar has requested count.
-    fn last_seen_by_principal(&self, clients: &[&ObservedClient]) -> BTreeMap<String, SystemTime> {
-        let mut last_seen = BTreeMap::new();
-        for client in clients {
-            if client.certificate.as_ref().is_some_and(|one| !self.is_of_sidecar(one)) {
-                let at = last_seen.entry(client.principal()).or_insert(client.last_seen_at);
-                *at = client.last_seen_at.max(*at);
-            }
-        }
-        last_seen
-    }
-
-    /// Whether a sidecar has requested the certificate. Its pod may have ended, and then its key is gone.
-    fn is_of_sidecar(&self, certificate: &PresentedCertificate) -> bool {
-        let lifetime = certificate.lifetime();
-        let name = certificate.subject.as_str().strip_prefix("CN=").unwrap_or_default();
-        let configured = self.policy.as_ref().and_then(|policy| policy.lifetime_of_name(name));
-        self.pod_with(certificate).is_some() || configured.is_some_and(|longest| lifetime <= longest + MAX_BACKDATED_BY)
+    /// The key of a sidecar is gone with its pod. A pod of that name whose sidecar does not respond may still have it.
+    fn has_pod_ended(&self, client: &ObservedClient) -> bool {
+        let Some(certificate) = client.certificate.as_ref().filter(|one| one.is_for_pod()) else { return false };
+        let may_have_key = |pod: &ApplicationPod| match &pod.status {
+            Ok(status) => status.serials.contains(&certificate.serial),
+            Err(_) => certificate.serial.pod() == Some(SerialNumber::of_pod(&pod.name)),
+        };
+        !self.pods.iter().any(may_have_key)
     }
 
     fn pod_with(&self, certificate: &PresentedCertificate) -> Option<(&str, &ClientSidecarStatus)> {
@@ -198,7 +184,7 @@ impl ClientEvidence {
 
 impl RotationHold {
     pub(crate) fn new(name: impl Into<String>, cause: impl Into<String>) -> Self {
-        Self { name: name.into(), cause: cause.into(), needs_new_files: false }
+        Self { name: name.into(), cause: cause.into(), needs: None }
     }
 }
 
@@ -206,6 +192,29 @@ impl fmt::Display for RotationHold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.name, self.cause)
     }
+}
+
+fn hold_for(client: &ObservedClient, cause: String) -> RotationHold {
+    let needs = match client.certificate {
+        None => Some(NeededFiles::Truststore),
+        Some(_) if is_of_pod(client) => None,
+        Some(_) => Some(NeededFiles::Certificate),
+    };
+    RotationHold { needs, ..RotationHold::new(client.principal(), cause) }
+}
+
+/// The certificate of a pod replaces none in a Secret, so it does not count.
+fn last_seen_by_principal(clients: &[&ObservedClient]) -> BTreeMap<String, SystemTime> {
+    let mut last_seen = BTreeMap::new();
+    for client in clients.iter().filter(|client| !is_of_pod(client)) {
+        let at = last_seen.entry(client.principal()).or_insert(client.last_seen_at);
+        *at = client.last_seen_at.max(*at);
+    }
+    last_seen
+}
+
+fn is_of_pod(client: &ObservedClient) -> bool {
+    client.certificate.as_ref().is_some_and(PresentedCertificate::is_for_pod)
 }
 
 /// Also true if it is unknown which anchor has verified the client's certificate.

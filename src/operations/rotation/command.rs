@@ -3,6 +3,7 @@
 //! This file does I/O.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -11,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::on_call::{parse_timeout, span};
-use crate::operations::access::{QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
+use crate::operations::access::{NeededFiles, QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
 use crate::operations::rotation::actions::RotationActor;
 use crate::operations::rotation::observer::{ObservedRotation, RotationObserver};
 use crate::operations::rotation::stage::{
@@ -451,11 +452,19 @@ impl Rotation<'_> {
 
     fn advice(&self, stage: RotationStage, holds: &[RotationHold]) -> Option<String> {
         let ClusterSession { cluster, flags, .. } = self.session;
-        let need = format!(
-            "Clients without the sidecar need a new Secret (kubectl kraftlet client NAME --cluster {cluster}{flags}) \
-             and a restart"
-        );
-        let has_outside_client = holds.iter().any(|hold| hold.needs_new_files);
+        let needed = BTreeSet::from_iter(holds.iter().filter_map(|hold| hold.needs));
+        let sentences = needed.iter().map(|files| match files {
+            NeededFiles::Certificate => format!(
+                "Clients without the sidecar need a new Secret (kubectl kraftlet client NAME --cluster {cluster}{flags}) \
+                 and a restart"
+            ),
+            NeededFiles::Truststore => format!(
+                "Clients without a certificate, as with SASL, need the new {cluster}.truststore.pem of the ConfigMap \
+                 kraftlet-trust and a restart"
+            ),
+        });
+        let need = Vec::from_iter(sentences).join(". ");
+        let has_outside_client = !needed.is_empty();
         match stage {
             RotationStage::Trust if has_outside_client => {
                 Some(format!("{need}. Then run this command with --trusted-outside."))

@@ -310,10 +310,9 @@ mod tests {
 
     use super::*;
     use crate::base::Reason;
-    use crate::clients::testing::{DAY, at, certificate, client, cluster, failure, node};
+    use crate::clients::testing::{DAY, at, certificate, client, cluster, failure, node, stamped};
     use crate::clients::{CoverageGap, FailedHandshakes, FailureCause, ObservedClient};
-    use crate::cluster::parse_settings;
-    use crate::operations::access::ApplicationPod;
+    use crate::operations::access::{ApplicationPod, NeededFiles};
     use crate::state::RevocationList;
     use crate::state::testing::revocation;
 
@@ -353,14 +352,10 @@ mod tests {
             engine: ClientEngineState::Current,
             error: None,
         };
-        let settings = "{apiVersion: kraftlet.dev/v1, kind: KafkaCluster, name: events, kafkaVersion: 4.4.0, \
-            clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw, pools: [{statefulSet: kafka, roles: [broker, controller], replicas: 1}], \
-            certificates: {node: {source: {signer: {}}}}, clients: {allow: [{namespace: shop, serviceAccount: '*'}]}}";
         let clients = ClientEvidence {
             seen: cluster(vec![Ok(node(Vec::new()))]),
             revoked: RevocationList::default(),
             pods: vec![ApplicationPod { name: "shop/web".to_owned(), status: Ok(status) }],
-            policy: parse_settings("cluster.yaml", settings.as_bytes()).unwrap().clients,
             quiet_period: Duration::from_secs(600),
             now: at(NOW),
         };
@@ -489,10 +484,44 @@ mod tests {
         check_client(anonymous.clone(), "Trust: wait for (no certificate)");
         check_client(ObservedClient { listener: BoundedText::new("PUBLIC"), ..anonymous }, SIGN);
         check_client(seen("CN=shop.web", "a1", "old", 0), SIGN);
-        for (seconds_ago, want) in [(0, "Trust: wait for User:CN=shop.job"), (1, SIGN)] {
-            let mut without_pod = seen("CN=shop.job", "c1", "old", seconds_ago);
-            without_pod.certificate.as_mut().unwrap().not_after = at(DAY);
-            check_client(without_pod, want);
+    }
+
+    #[test]
+    fn only_the_certificate_tells_that_a_pod_has_ended() {
+        let of = |holder: &str, issued_at, seconds_ago| ObservedClient {
+            certificate: Some(stamped("CN=retired.job", holder, issued_at)),
+            ..seen("CN=retired.job", "c1", "old", seconds_ago)
+        };
+        for (client, is_awaited) in [
+            (of("retired/job-1", 0, 1), false),
+            // The pod that has this name now reports another certificate.
+            (of("shop/web", 0, 1), false),
+            (of("retired/job-1", 0, 0), true),
+            // One in a Secret, and one of another CA whose number begins like one of the signer.
+            (of("", 0, 9000), true),
+            (of("retired/job-1", DAY, 9000), true),
+        ] {
+            for (observed, stage, done) in [(all_trust_next(), "Trust", SIGN), (all_use_new(), "Remove", REMOVE)] {
+                let want = if is_awaited { format!("{stage}: wait for User:CN=retired.job") } else { done.to_owned() };
+                check(&with_clients(observed, std::slice::from_ref(&client)), &want);
+            }
+        }
+
+        let mut silent = with_clients(all_use_new(), &[of("shop/web", 0, 1)]);
+        silent.clients.pods[0].status = Err("no response".to_owned());
+        assert_eq!(silent.clients.old_ca_users(&silent.old).len(), 1);
+    }
+
+    #[test]
+    fn client_without_a_certificate_needs_a_truststore() {
+        let in_secret = seen("CN=shop", "b1", "old", 0);
+        for (certificate, want) in [
+            (None, Some(NeededFiles::Truststore)),
+            (in_secret.certificate.clone(), Some(NeededFiles::Certificate)),
+            (Some(stamped("CN=shop", "shop/job", 0)), None),
+        ] {
+            let observed = with_clients(all_trust_next(), &[ObservedClient { certificate, ..in_secret.clone() }]);
+            assert_eq!(next_step(&observed, &RotationOverrides::default()).holds[0].needs, want);
         }
     }
 
@@ -527,8 +556,6 @@ mod tests {
         let new = seen("CN=shop", "b2", "new", 0);
         let mut expired = old(0);
         expired.certificate.as_mut().unwrap().not_after = at(NOW - 1);
-        let mut ended_job = seen("CN=shop.job", "c1", "old", 601);
-        ended_job.certificate.as_mut().unwrap().not_after = at(DAY);
         for (clients, want) in [
             (vec![old(0)], held),
             (vec![old(599), new.clone()], held),
@@ -539,7 +566,6 @@ mod tests {
             // The removal would end a connection that it cannot open again.
             (vec![expired.clone()], held),
             (vec![ObservedClient { connections: 0, ..expired }], REMOVE),
-            (vec![ended_job], REMOVE),
             (vec![seen("CN=shop.job", "c1", "old", 601)], "Remove: wait for User:CN=shop.job"),
         ] {
             check(&with_clients(all_use_new(), &clients), want);

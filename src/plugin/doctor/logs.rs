@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use crate::base::error_chain;
 use crate::diagnosis::DoctorReport;
-use crate::doctor::{ContainerFault, ContainerLog};
+use crate::doctor::{ContainerFault, ContainerLog, LoggedDenial};
 use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath};
 use crate::session::{ClusterSession, FEW_LOG_LINES};
 use crate::{doctor, program};
@@ -42,7 +42,8 @@ async fn read_fault_log(api: ApiClient, pod: String, fault: ContainerFault) -> C
     read_end(&api, |lines| pod.container_log(container, is_previous, lines)).await
 }
 
-/// Adds the errors in the log of each Kafka that runs. A healthy cluster gets only the newest kind of each node.
+/// Adds the errors and the denials in the log of each Kafka that runs. A healthy cluster gets only the newest kind of
+/// error of each node.
 pub(super) async fn check_running_logs(session: &ClusterSession, report: &mut DoctorReport) {
     let checks = session.pods.iter().filter_map(|pod| {
         let kafka = pod.kafka_container().filter(|kafka| pod.is_running(kafka))?;
@@ -51,9 +52,13 @@ pub(super) async fn check_running_logs(session: &ClusterSession, report: &mut Do
 
     let mut first_error = None;
     let mut reports = Vec::new();
+    let mut denials = Vec::new();
     for result in program::run_concurrently(MAX_CONCURRENT_READS, checks).await {
         match result {
-            Ok(of_pod) => reports.push(of_pod),
+            Ok((of_pod, denied)) => {
+                reports.push(of_pod);
+                denials.extend(denied);
+            }
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
@@ -65,19 +70,24 @@ pub(super) async fn check_running_logs(session: &ClusterSession, report: &mut Do
         }
         report.append(&of_pod);
     }
+    report.notes.extend(doctor::denial_notes(denials));
 
     if let Some(error) = first_error {
         report.add_unchecked(format_args!("the errors in Kafka's log: {}", error_chain(&error)));
     }
 }
 
-async fn check_running_log(api: ApiClient, pod: String, container: String) -> ApiResult<DoctorReport> {
+async fn check_running_log(
+    api: ApiClient,
+    pod: String,
+    container: String,
+) -> ApiResult<(DoctorReport, Vec<LoggedDenial>)> {
     let path = ApiResource::PODS.named(api.namespace(), &pod)?;
     let log = read_end(&api, |lines| Ok(path.container_log(&container, false, lines)?.with_timestamps())).await?;
 
     let mut report = DoctorReport::default();
     doctor::check_logged_errors(&pod, &container, &log, SystemTime::now(), &mut report);
-    Ok(report)
+    Ok((report, doctor::recent_denials(&log, SystemTime::now())))
 }
 
 /// `path` gets the number of lines.

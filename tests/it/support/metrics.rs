@@ -1,8 +1,12 @@
 //! All metrics of the programs.
 
-use kraftlet::base::Reason;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
 use kraftlet::base::reporting::HealthCondition;
+use kraftlet::base::{ClockStep, Reason, steady_now};
 use kraftlet::health;
+use kraftlet::health::{ConsumerLag, GroupSample, GroupValue, LagReading};
 use kraftlet::quorum::VitalSigns;
 use kraftlet::signer::{LostCas, SignerMetrics};
 use kraftlet::state::CaOwner;
@@ -18,9 +22,18 @@ pub(crate) fn all_metrics() -> String {
         fsync_millis: Some(4),
     };
     snapshot.cluster_nodes = Some(3);
+    let values = [GroupValue::Members(1), GroupValue::Lag { topic: "orders".to_owned(), records: 1 }];
+    snapshot.consumer_lag = ConsumerLag::Read(Arc::new(LagReading {
+        began_at: steady_now(),
+        duration: Duration::ZERO,
+        samples: values.map(|value| GroupSample { group: "shop".into(), value }).into(),
+        omitted_groups: 0,
+        unreadable_groups: 0,
+    }));
+    snapshot.clock_step = ClockStep::between(SystemTime::now(), snapshot.taken_at);
     let (webhook, signer) = (WebhookMetrics::default(), SignerMetrics::default());
     webhook.count_unreadable_review();
-    webhook.set_refused("prod", "events-0", true, snapshot.taken_at, kraftlet::base::steady_now());
+    webhook.set_refused("prod", "events-0", true, snapshot.taken_at, steady_now());
     signer.count_response(Reason::CertificateIssued);
     let mut lost_cas = LostCas::default();
     lost_cas.insert(&CaOwner::Signer, Reason::CaLost);

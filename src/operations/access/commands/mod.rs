@@ -1,7 +1,8 @@
-//! The commands `clients` and `revoke` of `kubectl kraftlet`.
+//! The commands `clients`, `revoke` and `renew --pod` of `kubectl kraftlet`.
 
 pub(super) mod clients;
 pub(super) mod revocation_store;
 pub(super) mod revocation_table;
 pub(super) mod revoked_pod;
 pub(super) mod revoke;
+pub(super) mod renew;

@@ -167,11 +167,12 @@ async fn target(
         return Ok(RevocationTarget::Subject(BoundedText::new(principal.strip_prefix("User:").unwrap_or(principal))));
     }
     let Some(pod) = &args.pod else { return Ok(RevocationTarget::Serials(args.serial.clone())) };
-    let (namespace, name) = pod.split_once('/').unwrap_or((session.api.namespace(), pod));
-    if namespace == session.api.namespace() && session.pods.iter().any(|node| node.name() == name) {
-        return Ok(RevocationTarget::Node(BoundedText::new(name)));
+    match session.find_node(pod) {
+        Ok(node) => Ok(RevocationTarget::Node(BoundedText::new(node.name()))),
+        Err((namespace, name)) => {
+            revoked_pod::observe(session, namespace, name).await.map(RevocationTarget::Application)
+        }
     }
-    revoked_pod::observe(session, namespace, name).await.map(RevocationTarget::Application)
 }
 
 async fn select(

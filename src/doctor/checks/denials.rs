@@ -1,0 +1,144 @@
+//! Lists what Kafka's authorizer has denied to clients. A denial can be right, so each is only a note.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
+
+use crate::base::reporting::BoundedText;
+use crate::doctor::checks::kafka_log::split_timestamp;
+use crate::on_call::span;
+
+pub struct LoggedDenial {
+    age: Duration,
+    /// The principal, the operation and the type of the resource.
+    request: String,
+    resource: String,
+    remedy: String,
+}
+
+/// A client that is still denied has tried again within this time.
+const RECENT: Duration = Duration::from_mins(10);
+
+const MAX_NOTES: usize = 10;
+
+/// `log` is the end of Kafka's log, with timestamps.
+pub fn recent_denials(log: &str, now: SystemTime) -> Vec<LoggedDenial> {
+    log.lines().filter_map(|line| parse(line, now)).filter(|denial| denial.age <= RECENT).collect()
+}
+
+/// The newest first. The resources of one request share a note, so that one client does not hide the others.
+pub fn denial_notes(mut denials: Vec<LoggedDenial>) -> Vec<BoundedText> {
+    denials.sort_by_key(|denial| Reverse(denial.age));
+    let mut notes = Vec::new();
+    while let Some(LoggedDenial { age, request, resource, remedy }) = denials.pop() {
+        if notes.len() == MAX_NOTES {
+            notes.push(BoundedText::new("Kafka's log has further denials"));
+            break;
+        }
+        let same = denials.extract_if(.., |other| other.request == request && other.remedy == remedy);
+        let others: BTreeSet<_> = same.map(|other| other.resource).filter(|other| *other != resource).collect();
+        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        notes.push(BoundedText::new(format_args!(
+            "Kafka has denied {request} {resource:.249}{more}, last {} ago; {remedy}",
+            span(age)
+        )));
+    }
+    notes
+}
+
+/// The line is from `StandardAuthorizerData.buildAuditMessage`.
+fn parse(line: &str, now: SystemTime) -> Option<LoggedDenial> {
+    let (logged_at, line) = split_timestamp(line);
+    let (_, rest) = line.split_once("Principal = ")?;
+    let (principal, rest) = rest.split_once(" is Denied operation = ")?;
+    let (operation, rest) = rest.split_once(" from host = ")?;
+    let (_, rest) = rest.split_once(" on resource = ")?;
+    let (kind, rest) = rest.split_once(":LITERAL:")?;
+    let (resource, rest) = rest.rsplit_once(" for request = ")?;
+
+    let remedy = match permitting_key(kind, operation) {
+        _ if rest.contains("permissionType=DENY") => "an ACL with DENY forbids it".to_owned(),
+        Some(key) => format!("{key} in clients.allow would permit it"),
+        None => "no key of clients.allow permits it".to_owned(),
+    };
+    Some(LoggedDenial {
+        age: now.duration_since(logged_at?).unwrap_or_default(),
+        request: format!("{principal:.200} {operation} on {kind}"),
+        resource: resource.to_owned(),
+        remedy,
+    })
+}
+
+/// The narrowest keys, by the ACLs in `src/operations/access/right_acls.rs` and those that they imply.
+fn permitting_key(kind: &str, operation: &str) -> Option<&'static str> {
+    Some(match (kind, operation) {
+        ("Topic", "READ") => "consume",
+        ("Topic", "WRITE") | ("Cluster", "IDEMPOTENT_WRITE") => "produce",
+        ("Topic", "DESCRIBE") => "consume or produce",
+        ("Topic", "CREATE") => "produce or manage",
+        ("Topic", "DESCRIBE_CONFIGS") => "manage or observe",
+        ("Topic", "DELETE" | "ALTER" | "ALTER_CONFIGS") => "manage",
+        ("Group", "READ" | "DESCRIBE") => "groups",
+        ("TransactionalId", "WRITE" | "DESCRIBE") => "transactionalIds",
+        ("Group" | "Cluster", "DESCRIBE_CONFIGS") | ("Cluster", "DESCRIBE") => "observe",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::reporting::rfc3339;
+    use crate::health::testing::at;
+
+    fn line(seconds_ago: u64, principal: &str, operation: &str, resource: &str, rule: &str) -> String {
+        format!(
+            "{} [2027-01-15 08:00:00,000] INFO Principal = {principal} is Denied operation = {operation} from host = \
+             10.244.0.9 on resource = {resource} for request = Metadata with resourceRefCount = 1 based on rule {rule} \
+             (kafka.authorizer.logger)\n",
+            rfc3339(at(1000 - seconds_ago))
+        )
+    }
+
+    fn notes(lines: impl IntoIterator<Item = String>) -> Vec<String> {
+        let denials = recent_denials(&String::from_iter(lines), at(1000));
+        denial_notes(denials).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn each_recent_denial_names_its_key() {
+        let deny = "MatchingAcl(acl=StandardAcl[resourceType=TOPIC, operation=READ, permissionType=DENY])";
+        let found = notes([
+            line(601, "User:old", "READ", "Topic:LITERAL:a", "DefaultDeny"),
+            line(50, "User:CN=a b", "WRITE", "Topic:LITERAL:a", "DefaultDeny"),
+            line(40, "User:CN=a b", "WRITE", "Topic:LITERAL:b", "DefaultDeny"),
+            line(30, "User:CN=a b", "WRITE", "Topic:LITERAL:b", "DefaultDeny"),
+            line(5, "User:c", "DESCRIBE", "TransactionalId:LITERAL:connect-cluster-c", "DefaultDeny"),
+            line(20, "User:c", "ALTER", "Cluster:LITERAL:kafka-cluster", "DefaultDeny"),
+            line(10, "User:c", "READ", "Topic:LITERAL:a", deny),
+            line(1, "User:c", "READ", "Topic:LITERAL:a", "x").replace("Denied", "Allowed"),
+        ]);
+        let want = [
+            (
+                "User:c DESCRIBE on TransactionalId connect-cluster-c",
+                5,
+                "transactionalIds in clients.allow would permit it",
+            ),
+            ("User:c READ on Topic a", 10, "an ACL with DENY forbids it"),
+            ("User:c ALTER on Cluster kafka-cluster", 20, "no key of clients.allow permits it"),
+            ("User:CN=a b WRITE on Topic b and 1 more", 30, "produce in clients.allow would permit it"),
+        ];
+        let note = |(what, age, remedy)| {
+            format!("Kafka has denied {what}, last {} ago; {remedy}", span(Duration::from_secs(age)))
+        };
+        assert_eq!(found, want.map(note));
+    }
+
+    #[test]
+    fn long_names_and_many_clients_keep_the_notes_short() {
+        let group = format!("Group:LITERAL:{}", "g".repeat(5000));
+        let found = notes((0..50).map(|number| line(number, &format!("User:{number}"), "READ", &group, "DefaultDeny")));
+        assert_eq!(found.len(), MAX_NOTES + 1);
+        assert!(found[0].ends_with("groups in clients.allow would permit it"), "{}", found[0]);
+    }
+}

@@ -1,0 +1,81 @@
+//! `kubectl kraftlet renew --pod` for an application: orders its sidecar to get a new key and certificate, and waits.
+//!
+//! This file does I/O.
+
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use crate::agent_api::AgentError;
+use crate::base::{HasReason, Reason, Severity, error_chain};
+use crate::health::{CLIENT_RENEW_PATH, ClientEngineState};
+use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation};
+use crate::operations::access::application_pods::{query_pod, sidecar};
+use crate::program::{CommandError, Exit, print_note};
+use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
+use crate::{agent_api, on_call};
+
+/// The sidecar queries the signer at most once a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(crate) async fn run(
+    session: &ClusterSession,
+    namespace: &str,
+    name: &str,
+    timeout: Duration,
+) -> Result<(), CommandError> {
+    let failure =
+        |exit, reason, problem: &str| CommandError::new(exit, reason, format!("{namespace}/{name}: {problem}"));
+    let unreadable = |error| session.access.api_failure(&format!("cannot read pod {namespace}/{name}"), &error);
+    let path = ApiResource::PODS.named(namespace, name).map_err(unreadable)?;
+    let pod: Option<Value> = session.api.find(&path).await.map_err(unreadable)?;
+    let Some(pod) = pod.filter(|pod| annotation(pod, CLIENT_ANNOTATION).is_some()) else {
+        let problem = format!("no such pod has the annotation {CLIENT_ANNOTATION}");
+        return Err(failure(Exit::Usage, Reason::PodNotFound, &problem));
+    };
+    let before = query_pod(session, namespace, &pod).await;
+    let before = before.map_err(|cause| failure(Exit::Retryable, Reason::OrderFailed, &cause))?;
+    if before.cluster != format!("{}.{}", session.api.namespace(), session.cluster) {
+        return Err(failure(Exit::Usage, Reason::PodNotFound, &format!("it is a client of {}", before.cluster)));
+    }
+
+    let target = sidecar(session, namespace, name);
+    match agent_api::order_client_sidecar(&target, CLIENT_RENEW_PATH, Instant::now() + RESPONSE_TIMEOUT).await {
+        Ok(()) => {}
+        Err(AgentError::Refused { status: 404, .. }) => {
+            let problem = "its sidecar is too old for this order; replace the pod, which also renews its certificate";
+            return Err(failure(Exit::ActionRequired, Reason::OrderFailed, problem));
+        }
+        Err(error) => return Err(failure(Exit::Retryable, error.reason(), &error_chain(&error))),
+    }
+
+    let deadline = Instant::now() + timeout;
+    let mut cause = String::new();
+    while Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        let problem = match query_pod(session, namespace, &pod).await {
+            Ok(status) if status.leaf != before.leaf => {
+                let serial = status.leaf.map(|leaf| leaf.serial.to_string()).unwrap_or_default();
+                let line = format!("{namespace}/{name}: {}: serial {serial} is installed", Reason::ClientLeafInstalled);
+                on_call::print_line(&ProgressBar::hidden(), &line);
+                if status.engine == ClientEngineState::NotUsed {
+                    print_note(
+                        Severity::Note
+                            .label("no client in the pod has kraftlet's jar, so it must read the files again"),
+                    );
+                }
+                return Ok(());
+            }
+            Ok(status) => status.error.map(|error| error.to_string()),
+            Err(problem) => Some(problem),
+        };
+        if let Some(problem) = problem.filter(|problem| *problem != cause) {
+            print_note(Severity::Note.label(format_args!("{namespace}/{name}: {problem}")));
+            cause = problem;
+        }
+    }
+    let problem = format!("no new certificate after {}; the sidecar keeps trying", on_call::span(timeout));
+    Err(failure(Exit::Retryable, Reason::OrderTimedOut, &problem))
+}
