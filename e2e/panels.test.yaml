@@ -129,3 +129,10 @@ tests:
   - {eval_time: 5m, expr: 'sum(panel{title="Reviews of the webhook"})', exp_samples: [{value: 1}]}
   - {eval_time: 9m, expr: 'sum(panel{title="Reviews of the webhook"})', exp_samples: [{value: 0}]}
   - {eval_time: 15m, expr: 'sum(panel{title="Replicas that respond"})', exp_samples: [{value: 0}]}
+- name: a group whose coordinator has moved counts once
+  interval: 1m
+  input_series:
+  - {series: 'kafka_consumergroup_lag_sum{namespace="kafka", kafka_cluster="events", pod="events-0", consumergroup="shop", topic="orders"}', values: "70"}
+  - {series: 'kafka_consumergroup_lag_sum{namespace="kafka", kafka_cluster="events", pod="events-1", consumergroup="shop", topic="orders"}', values: "90"}
+  promql_expr_test:
+  - {eval_time: 0m, expr: 'sum(panel{title="Largest consumer lags in records"})', exp_samples: [{value: 90}]}

@@ -15,6 +15,7 @@ use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
+use crate::manual::first_block;
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
 use crate::process::{ChildProcess, output_of};
 use crate::{repository, wait};
@@ -44,6 +45,7 @@ status.storage.topic=connect-status
 key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 listeners=http://127.0.0.1:0
+exactly.once.source.support=enabled
 ";
 
 const MIRROR: &str = "clusters=source,target
@@ -118,7 +120,9 @@ impl<'a> Companions<'a> {
         let jars = compile_with_connect(context, "Companions")?;
 
         // Without a signer, an entry names the principal of its service account.
-        let entries = block_of_guide("yaml")?.replace('\n', "\n  ");
+        let values = first_block("how-to/connect-and-streams.md", "yaml")?;
+        let (_, of_examples) = values.split_once("allow:").context("the guide has no entries")?;
+        let entries = (block_of_guide("yaml")? + &of_examples.replace("\n    ", "\n")).replace('\n', "\n  ");
         let entries = Regex::new("namespace: kafka, serviceAccount: ([a-z-]+)")?
             .replace_all(&entries, "principal: 'User:CN=kafka.$1'");
         let settings = format!(

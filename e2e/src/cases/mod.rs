@@ -46,6 +46,7 @@ pub(crate) mod forgotten_throttle;
 pub(crate) mod live_properties;
 pub(crate) mod retention;
 pub(crate) mod companions;
+mod consumer_lag;
 mod mirror;
 pub(crate) mod reload;
 pub(crate) mod renewal_faults;
@@ -136,6 +137,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         rights::cases(),
         everyday_commands::cases(),
         companions::cases(),
+        consumer_lag::cases(),
         mirror::cases(),
         live_properties::cases(),
         retention::cases(),

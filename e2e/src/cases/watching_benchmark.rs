@@ -133,6 +133,10 @@ pub(super) fn request_cpu_seconds(cluster: &TestCluster, pods: &[impl AsRef<str>
     pods.iter().map(|pod| Ok(of_pod(pod.as_ref())?.request_cpu)).sum()
 }
 
+pub(super) fn cpu_seconds(pid: u32) -> Result<f64> {
+    wait::until("the CPU time is read", || Ok(counters(pid)?.cpu))
+}
+
 /// Returns seconds and bytes since the start of the process (proc_pid_io(5), and `sched-stats.rst` of Linux).
 fn counters(pid: u32) -> Result<KafkaUsage> {
     let mut usage = KafkaUsage { cpu: 0.0, request_cpu: 0.0, bytes: 0.0 };

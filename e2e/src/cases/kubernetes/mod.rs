@@ -39,6 +39,7 @@ mod overload;
 mod page_reader;
 mod monitoring;
 mod own_ca;
+mod pipeline;
 mod pod_certificates;
 mod pool_retention;
 mod production;
@@ -139,6 +140,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "own-statefulset/ordered", COMBINED_PODS, guides::own_statefulset::data_with_ordered_ready),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
+        TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "pipeline", COMBINED_PODS, pipeline::run) },
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
