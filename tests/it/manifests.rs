@@ -18,6 +18,10 @@ fn files() -> Vec<PathBuf> {
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
+            // These have the Deployments of applications, which the case kubernetes/pipeline runs.
+            if path.ends_with("examples/connect") || path.ends_with("examples/streams") {
+                continue;
+            }
             if path.is_dir() {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "yaml") {
@@ -52,7 +56,7 @@ fn help(command: &str) -> String {
 fn deployments_use_existing_commands_and_variables() {
     let mut found = 0;
     for (file, object) in objects() {
-        if object["kind"] != "Deployment" || file.components().any(|part| part.as_os_str() == "examples") {
+        if object["kind"] != "Deployment" {
             continue;
         }
         found += 1;

@@ -49,6 +49,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/journey.rs"),
         include_str!("../../e2e/src/cases/kubernetes/life.rs"),
         include_str!("../../e2e/src/cases/kubernetes/old_disk.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/pipeline.rs"),
         include_str!("../../e2e/src/cases/kubernetes/pool_retention.rs"),
         include_str!("../../e2e/src/cases/kubernetes/repairs.rs"),
         include_str!("../../e2e/src/cases/kubernetes/scale.rs"),

@@ -45,7 +45,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let without_ids = entries.replace("transactionalIds: [connect-*]", "transactionalIds: []");
     kafka.install_chart(&[SETTINGS, &format!("{without_ids}{JOB}{RETIRED}")])?;
     let reader = PageReader::new(kafka)?;
-    reader.follow(&format!("{GUIDE}#Create the topics"))?;
+    reader.follow("how-to/connect-and-streams.md#Create the topics")?;
     start_examples(kafka, &files)?;
 
     kafka.expect_findings(&[

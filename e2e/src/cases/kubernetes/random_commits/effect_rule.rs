@@ -8,8 +8,9 @@ use crate::cases::kubernetes::random_commits::commit::ValueChange;
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, SETTINGS, items, text};
 
 /// Running agents and the signer read these from the ConfigMap, or they say what a later start may do.
-const NEEDS_NO_RESTART: [&str; 5] = [
+const NEEDS_NO_RESTART: [&str; 6] = [
     "/settings/clients",
+    "/settings/consumerLagMetrics",
     "/settings/membership",
     "/settings/storage/formatEmptyDiskOf",
     "/settings/strictProperties",
@@ -22,7 +23,8 @@ const LIVE_PROPERTIES: [&str; 2] = ["log.retention.hours", "min.insync.replicas"
 const UNUSED_VALUES: &str = "kraftlet.dev/unused-values";
 
 /// Values that only say what holds without them, in the clusters of this case.
-const IMPLIED: [(&str, &[&str]); 5] = [
+const IMPLIED: [(&str, &[&str]); 6] = [
+    ("/settings/consumerLagMetrics", &["false"]),
     ("/enabled", &["true"]),
     ("/image/profile", &["apache", "bitnami", ""]),
     ("/metrics/jmxFrom", &["kraftlet", "image", ""]),
