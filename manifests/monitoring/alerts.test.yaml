@@ -160,6 +160,23 @@ tests:
         description: 1 nodes of events in kafka find too few controllers to elect a leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers with their existing disks.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletquorummajoritylost
+- name: Kubernetes holds the pods of all brokers as not ready, and their agents are ready
+  interval: 1m
+  input_series:
+  - {series: 'up{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640"}', values: "1x30"}
+  - {series: 'kraftlet_ready{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640"}', values: "1x30"}
+  - {series: 'kraftlet_broker_state{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640", state="Unfenced"}', values: "1x30"}
+  - {series: 'kraftlet_broker_state{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="other-pool-0", instance="other-pool-0:9640", state="Unfenced"}', values: "1x30"}
+  - {series: 'kube_statefulset_replicas{namespace="kafka", statefulset="events"}', values: "1x30"}
+  - {series: 'kube_statefulset_status_replicas_ready{namespace="kafka", statefulset="events"}', values: "1x4 0x25"}
+  - {series: 'kube_statefulset_replicas{namespace="kafka", statefulset="other-pool"}', values: "1x30"}
+  - {series: 'kube_statefulset_status_replicas_ready{namespace="kafka", statefulset="other-pool"}', values: "1x14 0x9 1x5"}
+  - {series: 'kube_statefulset_replicas{namespace="kafka", statefulset="controller"}', values: "3x30"}
+  - {series: 'kube_statefulset_status_replicas_ready{namespace="kafka", statefulset="controller"}', values: "3x30"}
+  alert_rule_test:
+  - {alertname: KraftletNoReadyBroker, eval_time: 14m}
+  - {alertname: KraftletNoReadyBroker, eval_time: 19m, exp_alerts: *no-ready-broker}
+  - {alertname: KraftletNoReadyBroker, eval_time: 28m}
 - name: the pods have vanished, until the cluster is removed
   interval: 1m
   input_series:

@@ -18,7 +18,8 @@ groups:
         * on (namespace, statefulset) group_left max by (namespace, statefulset) (kube_statefulset_replicas)
 
   # A stopped or removed cluster has no sample. Readiness alone is not enough, because a combined node is also ready while it waits
-  # for other pods. An attached agent that cannot query Kafka has only its readiness.
+  # for other pods. An attached agent that cannot query Kafka has only its readiness. If Kubernetes holds no pod of a broker as
+  # ready, the Services have no endpoint, whatever the agents report.
   - record: kafka_cluster:kraftlet_ready_brokers:count
     expr: |
       count by (namespace, kafka_cluster) (
@@ -27,6 +28,10 @@ groups:
             or (kraftlet_broker_state{state="Unknown"} and on (job, instance) kraftlet_conditions{reason="QuorumNotObservable"})
         )
       )
+        unless sum by (namespace, kafka_cluster) (
+          statefulset:kraftlet_desired_brokers:count
+            * on (namespace, statefulset) group_left max by (namespace, statefulset) (kube_statefulset_status_replicas_ready)
+        ) == 0
         or 0 * count by (namespace, kafka_cluster) (up{job="kraftlet"})
         or 0 * count by (namespace, kafka_cluster) (
           statefulset:kraftlet_desired_brokers:count > 0 and on (namespace, statefulset) kube_statefulset_status_replicas_ready == 0

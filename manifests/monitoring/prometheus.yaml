@@ -35,6 +35,7 @@ scrape_configs:
   - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}
   - {source_labels: [__meta_kubernetes_pod_label_kraftlet_dev_cluster], target_label: kafka_cluster}
 - job_name: kraftlet-system
+  scrape_interval: 30s
   scheme: https
   # Each replica of the webhook has a CA of its own. The metrics are not secret, and Prometheus sends no credentials.
   tls_config: {insecure_skip_verify: true}

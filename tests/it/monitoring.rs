@@ -146,3 +146,33 @@ fn dashboard_panels_do_not_overlap() {
         }
     }
 }
+
+/// With a minimum step, Grafana's `$__rate_interval` is at least four such steps. Without one, it assumes 15 s.
+#[test]
+fn window_of_each_rate_has_four_scrapes() {
+    let seconds = |interval: &Json, default| {
+        interval.as_str().map_or(default, |text| text.trim_end_matches('s').parse().unwrap())
+    };
+    let prometheus = yaml("prometheus.yaml");
+    let jobs = prometheus["scrape_configs"].as_array().unwrap();
+    let scrape_s: u32 = jobs.iter().map(|job| seconds(&job["scrape_interval"], 60)).max().unwrap();
+
+    for dashboard in dashboards() {
+        let targets = dashboard["panels"].as_array().unwrap().iter().filter_map(|panel| panel["targets"].as_array());
+        let rates =
+            Vec::from_iter(targets.flatten().filter(|one| one["expr"].to_string().contains("$__rate_interval")));
+        assert!(!rates.is_empty());
+        for rate in rates {
+            assert!(seconds(&rate["interval"], 15) >= scrape_s, "{rate}");
+        }
+    }
+}
+
+#[test]
+fn empty_panel_does_not_only_ask_for_a_value() {
+    for dashboard in dashboards() {
+        for text in values(&dashboard, &["noValue"]).into_iter().filter(|text| text.contains("metrics.jmx")) {
+            assert!(text.contains(", or the value metrics.jmx is not true"), "{text}");
+        }
+    }
+}
