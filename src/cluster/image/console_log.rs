@@ -15,6 +15,9 @@ const LEVELS: [&str; 8] = ["OFF", "FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TR
 /// The name of the root logger, as in `kafka-configs.sh --entity-type broker-loggers`.
 const ROOT: &str = "root";
 
+/// The logger with an appender of its own, which shortens its messages.
+const FETCHER: &str = "kafka.server.ReplicaFetcherThread";
+
 const LOG4J_1: &str = "log4j.properties";
 const LOG4J_2: &str = "log4j2.properties";
 
@@ -29,7 +32,8 @@ pub fn console_log_files(levels: &[(String, String)]) -> [(&'static str, String)
             second += &format!("rootLogger.level={level}\n");
         } else {
             let id = logger.replace('.', "_");
-            first += &format!("log4j.logger.{logger}={level}\n");
+            let appender = if logger == FETCHER { ", fetcher" } else { "" };
+            first += &format!("log4j.logger.{logger}={level}{appender}\n");
             second += &format!("logger.{id}.name={logger}\nlogger.{id}.level={level}\n");
         }
     }
@@ -61,6 +65,12 @@ pub fn console_log_options(run_folder: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fetcher_keeps_its_appender_with_another_level() {
+        let [(_, first), _] = console_log_files(&[(FETCHER.to_owned(), "DEBUG".to_owned())]);
+        assert!(first.ends_with("log4j.logger.kafka.server.ReplicaFetcherThread=DEBUG, fetcher\n"), "{first}");
+    }
 
     #[test]
     fn variables_give_levels_unless_they_are_invalid() {
