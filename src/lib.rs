@@ -145,6 +145,8 @@
 //!     whose line is unchanged gets no other value (`src/operations/properties/next_value.rs`). No broker keeps less than at its
 //!     last start unless a new or changed line says so (`src/cluster/broker_retention.rs`), and a line for records takes
 //!     effect or is refused (`src/cluster/dead_lines.rs`). `tests/it/simulation/retention` searches for exceptions.
+//! 11. No wait of a command outlasts its `--timeout`, and the error names what it waited for. Each goes through
+//!     `CommandWait::limit` (`src/on_call/wait.rs`).
 //!
 //! # From a pod to its injection
 //!
@@ -226,13 +228,14 @@
 //! | order | field of the state | effect | done when |
 //! |---|---|---|---|
 //! | `renew` | `order` | `Fetch` starts, whatever the schedule | the fetched leaf is verified |
-//! | `refresh-trust`, from `rotate-ca` | `refresh_order` | the next plan asks the source, and uses no cache | no other truststore is planned, and the installed one is verified |
+//! | `refresh-trust`, from `rotate-ca` | `refresh_order` | the task `RefreshTrust` asks the source, and uses no cache | no other truststore is planned, and the installed one is verified |
 //! | `forget-old-trust` | `removal_order` | it covers the CAs that the source does not name at the next plan, and no later ones | they are out of the truststore, and Kafka has loaded it or is unreachable |
 //!
 //! An order that arrives during a reload, or during any other task, is recorded at once and cancels no task. The reload
 //! and its verification end first, and so does a rollback that follows. Then a due truststore is installed, and then an
-//! ordered `Fetch` starts. Planning goes on during a task, and the planned truststore is installed after it. Open orders of
-//! one kind end together.
+//! ordered task starts. Planning goes on during a task, and the planned truststore is installed after it. Open orders of
+//! one kind end together. An order fails if its source refuses, or does not respond within 30 s. Until it ends, its status names
+//! what it waits for.
 //!
 //! ## What survives a crash of the sidecar
 //!

@@ -9,6 +9,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::SystemTime;
 
@@ -28,13 +29,8 @@ use crate::reload::{
 };
 use crate::{certificates, node};
 
-/// Fetches a certificate from its source. Runs on a thread that may block.
-pub(crate) type FetchTask = Box<dyn FnOnce() -> Result<CertificateBundle, RenewalError> + Send>;
-
-/// Fetches only the trust anchors of the source; `None` if it gives them only with a new certificate.
-pub(crate) type FetchAnchorsTask = Box<dyn FnOnce() -> Result<Option<Vec<Certificate>>, RenewalError> + Send>;
-
-pub(crate) type RefreshAnchorsTask = Box<dyn FnOnce() -> Result<(), RenewalError> + Send>;
+/// A request to a certificate source.
+pub(crate) type SourceTask<T> = Pin<Box<dyn Future<Output = Result<T, RenewalError>>>>;
 
 /// What never changes while the agent runs.
 pub(crate) struct CertificateProfile {
@@ -42,6 +38,8 @@ pub(crate) struct CertificateProfile {
     pub name: String,
     /// The listener prefixes of the channels that use the certificate.
     pub listeners: Vec<ListenerName>,
+    /// Names the source in messages.
+    pub source: String,
     pub schedule: RenewalSchedule,
     pub issuance: LeafIssuance,
     /// Whether kraftlet writes the stores.
@@ -73,15 +71,16 @@ pub(crate) trait CertificateStores {
         certificates::ca_expiry(installed, &[], CaLocation::Files, now)
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalError>;
+    fn fetch_task(&self) -> Result<SourceTask<CertificateBundle>, RenewalError>;
 
-    /// A task that fetches the trust anchors of the source; `None` if kraftlet does not write the truststore.
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
-        Ok(None)
+    /// A task that fetches the trust anchors of the source. It gives `None` if kraftlet does not write the truststore, or if
+    /// the source gives them only with a new certificate.
+    fn fetch_anchors_task(&self) -> Result<SourceTask<Option<Vec<Certificate>>>, RenewalError> {
+        Ok(Box::pin(async { Ok(None) }))
     }
 
     /// A task after which the one above returns the present trust anchors of the signer, and no cached ones.
-    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+    fn refresh_anchors_task(&self) -> Result<SourceTask<()>, RenewalError> {
         Err(RenewalError::new(Reason::StoreNotManaged, "kraftlet does not write this truststore: the node is attached"))
     }
 
@@ -145,6 +144,7 @@ impl ManagedStores {
         let profile = CertificateProfile {
             name: certificate.name.clone(),
             listeners,
+            source: certificate.source.describe(),
             schedule: node::renewal_schedule(&inputs, &certificate),
             issuance: if issues { LeafIssuance::OnRequest } else { LeafIssuance::External },
             is_managed: true,
@@ -200,19 +200,19 @@ impl CertificateStores for ManagedStores {
         certificates::ca_expiry(installed, &roots, CaLocation::of(&self.certificate), now)
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
+    fn fetch_task(&self) -> Result<SourceTask<CertificateBundle>, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
-        Ok(Box::new(move || Ok(provisioner.fetch(SystemTime::now())?)))
+        Ok(blocking_task(move || Ok(provisioner.fetch(SystemTime::now())?)))
     }
 
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
+    fn fetch_anchors_task(&self) -> Result<SourceTask<Option<Vec<Certificate>>>, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
-        Ok(Some(Box::new(move || Ok(provisioner.fetch_trust_anchors(SystemTime::now())?))))
+        Ok(blocking_task(move || Ok(provisioner.fetch_trust_anchors(SystemTime::now())?)))
     }
 
-    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+    fn refresh_anchors_task(&self) -> Result<SourceTask<()>, RenewalError> {
         let provisioner = self.provisioner_with_ca()?;
-        Ok(Box::new(move || Ok(provisioner.source.refresh_anchors()?)))
+        Ok(blocking_task(move || Ok(provisioner.source.refresh_anchors()?)))
     }
 
     fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {
@@ -257,6 +257,7 @@ impl AttachedStores {
         let profile = CertificateProfile {
             name: certificate.name.clone(),
             listeners: certificate.listeners.clone(),
+            source: "Kafka's store files".to_owned(),
             schedule,
             issuance: LeafIssuance::External,
             is_managed: false,
@@ -323,9 +324,9 @@ impl CertificateStores for AttachedStores {
         self.former_leaves.borrow().clone()
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
+    fn fetch_task(&self) -> Result<SourceTask<CertificateBundle>, RenewalError> {
         let found = self.read_bundle();
-        Ok(Box::new(move || found))
+        Ok(blocking_task(move || found))
     }
 
     fn check(&self, candidate: &CertificateBundle, in_use: Option<&CertificateBundle>) -> Result<(), RenewalError> {
@@ -348,6 +349,15 @@ impl CertificateStores for AttachedStores {
         self.loaded.replace(Some(present));
         Ok(())
     }
+}
+
+/// Runs a task on a blocking thread: a source may wait for a lock or for a response, and generating an RSA key takes
+/// seconds.
+pub(super) fn blocking_task<T: Send + 'static>(
+    task: impl FnOnce() -> Result<T, RenewalError> + Send + 'static,
+) -> SourceTask<T> {
+    let ended = |_| RenewalError::new(Reason::FetchFailed, "the task that reads the source ended unexpectedly");
+    Box::pin(async move { tokio::task::spawn_blocking(task).await.map_err(ended)? })
 }
 
 fn apply(steps: &[DiskStep]) -> Result<(), RenewalError> {

@@ -30,6 +30,8 @@ pub(crate) struct OrderProgress {
     publisher: SnapshotPublisher,
     status: RefCell<OrderStatus>,
     result: Cell<Option<OrderState>>,
+    /// Whether the status has an error, or a wait with a reason of its own.
+    has_cause: Cell<bool>,
 }
 
 impl OrderProgress {
@@ -42,7 +44,7 @@ impl OrderProgress {
             message: BoundedText::new("in progress"),
         };
         publisher.update(|snapshot| snapshot.report_order(status.clone()));
-        Self { publisher, status: status.into(), result: Cell::default() }
+        Self { publisher, status: status.into(), result: Cell::default(), has_cause: Cell::default() }
     }
 
     /// Reports the state for one certificate. An order is done when it is done for every certificate, and fails if it
@@ -54,6 +56,18 @@ impl OrderProgress {
         if state != OrderState::Running {
             self.result.set(Some(state));
         }
+        self.has_cause.set(state != OrderState::Done);
+        self.publish(reason, message);
+    }
+
+    /// Reports what a running order waits for, unless that would hide its cause.
+    pub(crate) fn report_wait(&self, message: &str) {
+        if !self.has_cause.get() {
+            self.publish(Reason::OrderAccepted, message);
+        }
+    }
+
+    fn publish(&self, reason: Reason, message: &str) {
         let mut status = self.status.borrow_mut();
         status.reason = reason.into();
         status.message = BoundedText::new(message);

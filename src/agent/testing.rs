@@ -2,7 +2,7 @@
 //!
 //! This file does I/O.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -10,11 +10,9 @@ use std::sync::mpsc as threads;
 use std::time::Duration;
 
 use tokio::task::LocalSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::agent::certificate_stores::{
-    CertificateProfile, CertificateStores, FetchAnchorsTask, FetchTask, RefreshAnchorsTask,
-};
+use crate::agent::certificate_stores::{CertificateProfile, CertificateStores, SourceTask, blocking_task};
 use crate::agent::context::{NodeState, SidecarContext};
 use crate::agent::snapshot_publisher::SnapshotPublisher;
 use crate::base::Reason;
@@ -36,6 +34,15 @@ pub(crate) enum FakeFetch {
     Hangs(threads::Receiver<()>),
 }
 
+/// How a source responds to every request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum FakeResponse {
+    AtOnce,
+    After(Duration),
+    Refusal,
+    Never,
+}
+
 /// Stores in memory with a source that gives the listed results, and fails after the last.
 pub(crate) struct MemoryStores {
     profile: CertificateProfile,
@@ -45,12 +52,31 @@ pub(crate) struct MemoryStores {
     pub(crate) source_anchors: RefCell<Option<Vec<Certificate>>>,
     /// What a refresh makes of these; `None`: it fails.
     pub(crate) uncached_anchors: RefCell<Option<Vec<Certificate>>>,
-    fetches: RefCell<VecDeque<FakeFetch>>,
+    pub(crate) response: Cell<FakeResponse>,
+    pub(crate) fetches: RefCell<VecDeque<FakeFetch>>,
     /// The operations, with their times.
     pub(crate) operations: RefCell<Vec<(&'static str, Instant)>>,
 }
 
 impl MemoryStores {
+    fn respond<T: Send + 'static>(
+        &self,
+        task: impl FnOnce() -> Result<T, RenewalError> + Send + 'static,
+    ) -> SourceTask<T> {
+        let response = self.response.get();
+        Box::pin(async move {
+            match response {
+                FakeResponse::AtOnce => {}
+                FakeResponse::After(delay) => sleep(delay).await,
+                FakeResponse::Refusal => {
+                    return Err(RenewalError::new(Reason::SignerRequestRejected, "the signer refused the request"));
+                }
+                FakeResponse::Never => std::future::pending().await,
+            }
+            blocking_task(task).await
+        })
+    }
+
     fn record(&self, what: &'static str) {
         self.operations.borrow_mut().push((what, Instant::now()));
     }
@@ -78,10 +104,10 @@ impl CertificateStores for MemoryStores {
         self.backup.borrow().as_ref().map(|backup| backup.with_anchors(anchors))
     }
 
-    fn fetch_task(&self) -> Result<FetchTask, RenewalError> {
+    fn fetch_task(&self) -> Result<SourceTask<CertificateBundle>, RenewalError> {
         self.record("fetch");
         let next = self.fetches.borrow_mut().pop_front().unwrap_or(FakeFetch::Fails);
-        Ok(Box::new(move || match next {
+        Ok(self.respond(move || match next {
             FakeFetch::Succeeds(bundle) => Ok(bundle),
             FakeFetch::Fails => Err(RenewalError::new(Reason::SignerUnreachable, "the source is unavailable")),
             FakeFetch::Hangs(released) => {
@@ -91,17 +117,17 @@ impl CertificateStores for MemoryStores {
         }))
     }
 
-    fn fetch_anchors_task(&self) -> Result<Option<FetchAnchorsTask>, RenewalError> {
-        let task = |anchors| Box::new(move || Ok(Some(anchors))) as FetchAnchorsTask;
-        Ok(self.source_anchors.borrow().clone().map(task))
+    fn fetch_anchors_task(&self) -> Result<SourceTask<Option<Vec<Certificate>>>, RenewalError> {
+        let Some(anchors) = self.source_anchors.borrow().clone() else { return Ok(Box::pin(async { Ok(None) })) };
+        Ok(self.respond(move || Ok(Some(anchors))))
     }
 
-    fn refresh_anchors_task(&self) -> Result<RefreshAnchorsTask, RenewalError> {
+    fn refresh_anchors_task(&self) -> Result<SourceTask<()>, RenewalError> {
         let Some(anchors) = self.uncached_anchors.borrow().clone() else {
-            return Ok(Box::new(|| Err(RenewalError::new(Reason::SignerUnreachable, "the source is unavailable"))));
+            return Ok(self.respond(|| Err(RenewalError::new(Reason::SignerUnreachable, "the source is unavailable"))));
         };
         self.source_anchors.replace(Some(anchors));
-        Ok(Box::new(|| Ok(())))
+        Ok(self.respond(|| Ok(())))
     }
 
     fn check(&self, _: &CertificateBundle, _: Option<&CertificateBundle>) -> Result<(), RenewalError> {
@@ -130,6 +156,7 @@ pub(crate) fn memory_stores(source: impl IntoIterator<Item = FakeFetch>) -> Rc<M
         profile: CertificateProfile {
             name: "node".to_owned(),
             listeners: Vec::new(),
+            source: "the signer".to_owned(),
             schedule: RenewalSchedule::new(RenewPoint::from_percent(66).unwrap(), "c", "kafka-0", 0, 3),
             issuance: LeafIssuance::OnRequest,
             is_managed: true,
@@ -138,6 +165,7 @@ pub(crate) fn memory_stores(source: impl IntoIterator<Item = FakeFetch>) -> Rc<M
         backup: RefCell::default(),
         source_anchors: RefCell::default(),
         uncached_anchors: RefCell::default(),
+        response: Cell::new(FakeResponse::AtOnce),
         fetches: source.into_iter().collect::<VecDeque<_>>().into(),
         operations: RefCell::default(),
     })

@@ -37,6 +37,15 @@ impl ReportedError {
         Self { source: Some(Box::new(source)), ..self }
     }
 
+    /// Keeps the reason of `cause` too.
+    pub fn with_cause(self, cause: Self) -> Self {
+        Self { source: Some(Box::new(cause)), ..self }
+    }
+
+    pub fn is_caused_by(&self, reason: Reason) -> bool {
+        self.reason == reason || self.source.as_ref().is_some_and(|source| source.is_caused_by(reason))
+    }
+
     /// An error with the same reason, whose cause is this one.
     pub fn context(self, message: impl fmt::Display) -> Self {
         let outer = Self::new(self.reason, message).retryable_if(self.is_retryable);

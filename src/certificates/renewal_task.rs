@@ -50,8 +50,8 @@ pub enum RenewalEvent {
     PeerHasOtherCa,
     /// A person ordered `refresh-trust`.
     RefreshOrdered,
-    /// The source was asked for that order, and the CA rotation was planned with its response.
-    Refreshed(Result<(), RenewalError>),
+    /// The CA rotation was planned for an order about the trust. An error ends these orders.
+    PlannedForOrder(Result<(), RenewalError>),
     /// A person ordered `forget-old-trust`.
     RemovalOrdered,
     /// The installed trust anchors that the source does not name now.
@@ -77,6 +77,8 @@ pub enum RenewalAction {
 pub enum RenewalTask {
     /// Fetch from the source and keep the bundle in memory: [`TaskResult::Fetched`].
     Fetch,
+    /// Replace the cached trust anchors by the present ones of the source: [`TaskResult::TrustRefreshed`].
+    RefreshTrust,
     /// Check the fetched certificate against the requirements of the node: [`TaskResult::Passed`].
     Preflight,
     /// Check with [`crate::certificates::ca_rotation`] whether the peers are ready for the fetched leaf. The results
@@ -108,6 +110,7 @@ pub enum TaskResult {
         leaf: LeafIdentity,
         content: FetchedContent,
     },
+    TrustRefreshed,
     Passed,
     /// The fetched leaf may be installed.
     PeersReady,
@@ -187,6 +190,10 @@ pub enum RefreshOrderState {
     #[default]
     None,
     Given,
+    /// The task asks the source.
+    Running,
+    /// The source has responded.
+    Fetched,
     /// The CA rotation was planned with the present trust anchors of the source. The order is done when no other
     /// truststore is planned, and Kafka has loaded the installed one.
     Planned,
@@ -217,6 +224,13 @@ pub enum RenewalResult {
 impl RenewalError {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
+    }
+
+    pub(crate) fn timed_out(task: RenewalTask) -> Self {
+        let (time_limit, reason) = task.timeout();
+        let is_of_source = matches!(task, RenewalTask::Fetch | RenewalTask::RefreshTrust);
+        let missing = if is_of_source { "response from the certificate source" } else { "result" };
+        Self::new(reason, format!("no {missing} within {} s", time_limit.as_secs()))
     }
 
     pub fn source_not_renewed(message: String) -> Self {
@@ -256,7 +270,7 @@ impl RenewalTask {
     /// one after the other.
     pub fn timeout(self) -> (Duration, Reason) {
         let (limit_s, reason) = match self {
-            Self::Fetch => (30, Reason::FetchTimedOut),
+            Self::Fetch | Self::RefreshTrust => (30, Reason::FetchTimedOut),
             Self::Preflight => (10, Reason::PreflightTimedOut),
             Self::CheckPeers => (30, Reason::PeerCheckTimedOut),
             Self::Install(_) => (30, Reason::InstallTimedOut),

@@ -2,7 +2,6 @@
 
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
-use crate::certificates::SignerClient;
 
 /// The failures since the last success.
 #[derive(Debug, Default)]
@@ -17,7 +16,7 @@ impl RenewalFailures {
     pub(super) fn add(&mut self, error: &ReportedError) -> Option<BoundedText> {
         self.count = self.count.saturating_add(1);
         // The quick retries before a leaf expires exceed the pod's limit. That must not hide why they are needed.
-        if self.logged.is_some() && SignerClient::is_rate_limit(error) {
+        if self.logged.is_some() && error.is_caused_by(Reason::RequestLimitExceeded) {
             return None;
         }
         self.cause = Some(describe(error));
@@ -44,10 +43,8 @@ mod tests {
     use super::*;
 
     fn rate_limit(seconds: u32) -> ReportedError {
-        ReportedError::retryable(
-            Reason::SignerRequestRejected,
-            format!("try again in {seconds} s [RequestLimitExceeded]"),
-        )
+        let cause = ReportedError::new(Reason::RequestLimitExceeded, format!("try again in {seconds} s"));
+        ReportedError::retryable(Reason::SignerRequestRejected, "refused").with_cause(cause)
     }
 
     #[test]

@@ -21,9 +21,6 @@ pub(crate) const ALLOW_EVERYONE_KEY: &str = "allow.everyone.if.no.acl.found";
 
 pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
-/// A part of the refusal to remove the last ACL of a resource.
-pub(crate) const OPEN_TO_ALL: &str = "is open to all once it has no ACL";
-
 /// What both refusals of a further CA in the nodes' `trust` advise.
 pub const LISTENER_FOR_OTHER_CAS: &str =
     "a listener of its own for the clients of that CA, as COMPANY in docs/how-to/other-clients.md#clients-of-other-cas";

@@ -56,7 +56,6 @@ mod pool_size;
 mod change;
 
 pub use accepted_loss::AcceptedLoss;
-pub(crate) use access_rules::OPEN_TO_ALL;
 pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
 pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
 pub use certificate::CertificateConfig;

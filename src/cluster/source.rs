@@ -111,6 +111,16 @@ pub fn mounted_folder(name: &str) -> String {
 }
 
 impl ConfiguredSource {
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Signer(address) => format!("the signer at {address}"),
+            Self::CertManager(_) => "cert-manager".to_owned(),
+            Self::Mounted(_) | Self::Secret(_) | Self::PodCertificate(_) | Self::LocalCa(_) => {
+                "the mounted files".to_owned()
+            }
+        }
+    }
+
     /// The source of the certificate called `name`, or a message about the invalid part.
     pub fn new(name: &str, written: &SourceSettings) -> Result<Self, String> {
         let SourceSettings { mounted, secret, signer, pod_certificate, cert_manager, local_ca } = written;

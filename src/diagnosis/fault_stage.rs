@@ -68,6 +68,11 @@ pub(crate) fn is_direct_cause(cause: Reason, consequence: Reason) -> bool {
         AgentNotRunning => matches!(consequence, CertificateExpired | LeafExpired | LeafOutdated | RenewalOverdue),
         // A leaf ends with its CA at the latest, if kraftlet has issued it.
         CaExpired => consequence == CertificateExpired,
+        // The agent cannot write its stores into an empty run folder, and Kafka finds no file there.
+        PropertiesMissing => matches!(
+            consequence,
+            DiskFailed | KafkaEnded | KafkaClassNotFound | KafkaConfigurationInvalid | KafkaStoreUnreadable
+        ),
         PrincipalNotSuperUser => consequence == NodePrincipalDenied,
         _ => false,
     }

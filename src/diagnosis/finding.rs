@@ -64,6 +64,10 @@ pub enum NextCommand {
     Status,
     /// Restarts the pods with a pending restart, each when it is safe.
     Restart,
+    /// Restarts the node's pod when that is safe.
+    RestartPod,
+    /// Starts a rolling update of this StatefulSet, whose deletions the webhook checks.
+    RollOut(BoundedText),
     /// Shows whether the node's pod can be restarted now.
     PlanRestart,
     /// Shows the Kubernetes Events, which tell why a pod was not created.
@@ -105,6 +109,16 @@ pub enum NextCommand {
     Date,
 }
 
+/// Whether a finding advises to stop its pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StopAdvice {
+    Unstated,
+    /// In this line of its evidence.
+    Evidence(BoundedText),
+    /// Its cause warns against that.
+    Withdrawn,
+}
+
 /// An object that a check examines. It creates the findings about the object.
 pub(crate) struct CheckedObject {
     area: DoctorArea,
@@ -129,6 +143,8 @@ pub struct DoctorFinding {
     /// Its text depends on where the doctor runs.
     #[serde(skip)]
     pub next: Option<NextCommand>,
+    #[serde(skip)]
+    pub stop_advice: StopAdvice,
 }
 
 impl CheckedObject {
@@ -168,6 +184,7 @@ impl CheckedObject {
             cause: BoundedText::new(cause),
             evidence: Vec::new(),
             next: None,
+            stop_advice: StopAdvice::Unstated,
         }
     }
 }
@@ -200,6 +217,11 @@ impl DoctorFinding {
         }
         self.evidence.extend(lines);
         self
+    }
+
+    /// Adds a line of evidence that is withdrawn if a new pod could not start.
+    pub(crate) fn with_stop_advice(self, advice: &str) -> Self {
+        Self { stop_advice: StopAdvice::Evidence(BoundedText::new(advice)), ..self.with_evidence(advice) }
     }
 
     pub fn with_next(self, next: NextCommand) -> Self {

@@ -10,7 +10,7 @@ mod log_line;
 
 pub(crate) use fault_stage::{FaultStage, FindingRank};
 pub(crate) use finding::CheckedObject;
-pub use finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
+pub use finding::{DoctorArea, DoctorFinding, DoctorSeverity, NextCommand, StopAdvice};
 pub(crate) use log_line::{end_without_secrets, without_secrets};
 pub use next_command::DoctorLocation;
 pub use report::DoctorReport;

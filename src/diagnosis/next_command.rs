@@ -21,8 +21,8 @@ impl DoctorLocation {
     pub fn command(&self, next: NextCommand, pod: &str) -> String {
         use NextCommand::{
             Check, Clients, ContainerLog, Date, Describe, Doctor, Events, Explain, Log, PlanRestart, Rebalance,
-            RecoverQuorum, Renew, Replace, Restart, RestoreRevocations, RetryCreation, RotateCa, Status, Unblock,
-            Upgrade,
+            RecoverQuorum, Renew, Replace, Restart, RestartPod, RestoreRevocations, RetryCreation, RollOut, RotateCa,
+            Status, Unblock, Upgrade,
         };
         let quoted = ShellQuoted(pod);
         match self {
@@ -44,10 +44,13 @@ impl DoctorLocation {
                     Rebalance => format!("kubectl kraftlet rebalance{flag} {quoted}"),
                     RestoreRevocations => format!("kubectl kraftlet revoke{flag} --restore"),
                     PlanRestart => format!("kubectl kraftlet restart{flag} {quoted} --dry-run"),
+                    RestartPod => format!("kubectl kraftlet restart{flag} {quoted}"),
                     Replace => format!("kubectl kraftlet replace{flag} {quoted}"),
                     RotateCa => format!("kubectl kraftlet rotate-ca{flag} --dry-run"),
                     Check => format!("kubectl kraftlet check{flag}"),
-                    Status | Restart | Events | Log(_) | RetryCreation(_) => "kraftlet status --all".to_owned(),
+                    Status | Restart | Events | Log(_) | RetryCreation(_) | RollOut(_) => {
+                        "kraftlet status --all".to_owned()
+                    }
                 }
             }
             Self::Machine { settings } => match next {
@@ -57,7 +60,8 @@ impl DoctorLocation {
                 }
                 Renew => format!("kraftlet renew --pod-name {quoted} --settings {}", ShellQuoted(settings)),
                 Status | Restart | Events | Log(_) | Clients | Upgrade | Unblock | Rebalance | RecoverQuorum
-                | PlanRestart | Replace | RestoreRevocations | RetryCreation(_) | RotateCa | Check => {
+                | PlanRestart | Replace | RestoreRevocations | RetryCreation(_) | RotateCa | Check | RestartPod
+                | RollOut(_) => {
                     format!("kraftlet status --all --settings {}", ShellQuoted(settings))
                 }
             },
@@ -71,6 +75,8 @@ impl DoctorLocation {
                 RecoverQuorum => format!("kubectl kraftlet recover-quorum{flags} --cluster {cluster}"),
                 RestoreRevocations => format!("kubectl kraftlet revoke{flags} --cluster {cluster} --restore"),
                 PlanRestart => format!("kubectl kraftlet restart{flags} --cluster {cluster} {quoted} --dry-run"),
+                RestartPod => format!("kubectl kraftlet restart{flags} --cluster {cluster} {quoted}"),
+                RollOut(set) => format!("kubectl rollout restart statefulset {}{flags}", ShellQuoted(set.as_str())),
                 Replace => format!("kubectl kraftlet replace{flags} --cluster {cluster} {quoted}"),
                 RotateCa => format!("kubectl kraftlet rotate-ca{flags} --cluster {cluster} --dry-run"),
                 Check => format!("kubectl kraftlet check{flags}"),

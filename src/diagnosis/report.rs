@@ -80,7 +80,11 @@ impl DoctorReport {
         }
         let mut findings: Vec<_> = groups.into_iter().filter_map(|((reason, _), group)| fold(reason, &group)).collect();
         // The remedy of any other finding could erase the last copy of the lost records.
-        findings.sort_by_key(|one| (one.reason != Reason::MetadataLost, one.severity, FindingRank::of(one), one.area));
+        // A run folder that `init` has not filled also lacks the stores.
+        findings.sort_by_key(|one| {
+            let is_filled = one.reason != Reason::PropertiesMissing;
+            (one.reason != Reason::MetadataLost, one.severity, FindingRank::of(one), is_filled, one.area)
+        });
         findings
     }
 }
@@ -118,7 +122,8 @@ impl<'a> StagedFinding<'a> {
         // fails, and so is a recovery until the cluster needs its node, and a small step of a clock, which stops
         // Kafka's timers.
         let is_severe = self.finding.severity <= other.finding.severity.max(DoctorSeverity::Critical)
-            || is_same_pod && self.finding.reason == Reason::PropertiesMismatch
+            || is_same_pod
+                && matches!(self.finding.reason.known(), Some(Reason::PropertiesMismatch | Reason::PropertiesMissing))
             || self.finding.reason == Reason::LogRecoveryRunning
             || self.finding.reason == Reason::NodeUnstable
                 && !matches!(FaultStage::of_finding(other.finding), Some(FaultStage::Changed | FaultStage::Ended))

@@ -27,8 +27,9 @@ pub use checks::comparison::{
 };
 pub use checks::containers::{ContainerFault, ContainerLog, container_faults, ipv6_disabled};
 pub use checks::denials::{LoggedDenial, denial_notes, recent_denials};
-pub use checks::events::quote_pod_warnings;
+pub use checks::events::{evicted_by_kubelet, quote_pod_warnings};
 pub use checks::formation::check_unmarked_cluster;
+pub use checks::heap::check_heap;
 pub use checks::installation::{
     SIGNER, WEBHOOK, check_agent_versions, check_ca_bundles, check_images, check_kubernetes_version, check_permission,
     check_replicas, check_signer_ca, check_signer_leader, check_webhook, injected_image, installation_exists,

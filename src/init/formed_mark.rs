@@ -69,7 +69,7 @@ pub(crate) fn keep_refusal(error: CommandError, inputs: &NodeInputs, wanted: &De
     if error.reason() != Reason::ClusterNotMarkedFormed {
         return error;
     }
-    write_note(&inputs.run_folder, UNMARKED_FILE, &inputs.cluster_id);
+    let warning = write_note(&inputs.run_folder, UNMARKED_FILE, &inputs.cluster_id);
 
     let peers = RunningPeers::query(inputs, wanted).unwrap_or_default();
     let mut ways = if peers.has_leader && peers.with_new_disk.is_empty() {
@@ -82,7 +82,7 @@ pub(crate) fn keep_refusal(error: CommandError, inputs: &NodeInputs, wanted: &De
         let note = inputs.run_folder.join(UNMARKED_FILE);
         ways.push(format!("outside Kubernetes, delete {} in place of the pod", note.display()));
     }
-    error.with_notes(labelled(ways))
+    error.with_notes(labelled(ways)).with_notes(Vec::from_iter(warning))
 }
 
 impl RunningPeers {

@@ -62,11 +62,13 @@ pub(crate) fn plan(
     let others: Vec<_> = peers.controllers.iter().map(|other| other.node_id).collect();
     let is_voter_refused = planned.is_err() && !storage::is_only_new_voter(&responses, wanted.node_id, &others);
     let peers_show_formed = storage::has_leader(&responses) || formation.is_shown_by_peer();
+    let mut warnings = Vec::new();
     if peers_show_formed && (is_voter_refused || broker_check.is_err()) {
-        write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id);
+        warnings.extend(write_note(&inputs.run_folder, LEADER_SEEN_FILE, &wanted.cluster_id));
     }
 
-    let (mut plan, broker_evidence) = program::both(planned, broker_check)?;
+    let (mut plan, broker_evidence) =
+        program::both(planned, broker_check).map_err(|error| error.with_notes(warnings))?;
     plan.notes.extend(broker_evidence);
     if plan.is_new_cluster {
         plan.notes.push(new_cluster_note(inputs));
@@ -142,6 +144,7 @@ fn check_broker_disk(
     };
     let mut observation = program::block_on(Exit::Retryable, query.observe())?;
     if observation.is_unregistered {
+        // Without this note, a later attempt only waits.
         write_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);
     } else if observation.quorum_leader.is_err() {
         observation.is_unregistered = has_note(&inputs.run_folder, UNREGISTERED_FILE, &wanted.cluster_id);

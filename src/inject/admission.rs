@@ -84,6 +84,7 @@ pub fn plan_attached(request: &AdmissionRequest, attach: &AttachRequest, config:
     let mut plan =
         reinjection::plan(pod, Reinjection::Repair, |pod| plan::attach(&request.object, pod, attach, config))?;
     if request.resource.resource == "statefulsets" {
+        check_update_strategy(&request.object)?;
         plan.operations.clear();
         plan.warnings.extend(assumed_container_warning(pod));
         plan.warnings.extend(annotations::warnings(&request.object));
@@ -102,6 +103,7 @@ pub fn plan_template(
     let spec = set.get("spec").unwrap_or(&Value::Null);
     let template = spec.get("template").unwrap_or(&Value::Null);
     let name = object_name(set);
+    check_update_strategy(set)?;
     let owner = ControllingOwner { name, service: text(spec, "serviceName"), namespace };
     let mut plan = reinjection::plan(template, reinjection, |pod| plan::manage(pod, owner, cluster, config))?;
     plan.warnings.extend(assumed_container_warning(template));
@@ -132,6 +134,18 @@ pub fn plan_template(
         ));
     }
     Ok(plan)
+}
+
+/// `Recreate` (KEP-3541) creates no pod until all are gone, and the webhook refuses the second deletion.
+fn check_update_strategy(set: &Value) -> Result<(), InjectionRefusal> {
+    match set.pointer("/spec/updateStrategy/type").and_then(Value::as_str) {
+        None | Some("" | "RollingUpdate" | "OnDelete") => Ok(()),
+        Some(other) => {
+            let found = format!("StatefulSet {} has the updateStrategy {other:?}", object_name(set));
+            let message = format!("{found}; want RollingUpdate or OnDelete, which stop one pod at a time");
+            Err(InjectionRefusal::new(Reason::UpdateStrategyUnsupported, message))
+        }
+    }
 }
 
 /// A warning about the way in which the `spec` of a StatefulSet starts and restarts controllers.

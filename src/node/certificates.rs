@@ -19,7 +19,7 @@ use crate::cluster::{
 };
 use crate::node::inputs::NodeInputs;
 use crate::node::store_files::{StoreFiles, stores_folder};
-use crate::pki::{Certificate as PkiCertificate, TlsClient};
+use crate::pki::{Certificate as PkiCertificate, Host, TlsClient};
 use crate::program::{CommandError, Exit};
 use crate::{certificates, cluster, pki};
 
@@ -114,6 +114,13 @@ impl CertificateProvisioner {
 
     pub fn preflight(&self, bundle: &CertificateBundle, now: SystemTime) -> Vec<Finding> {
         certificates::preflight(bundle, &self.requirements, now)
+    }
+
+    /// Returns whether the preflight checks required that host.
+    pub(crate) fn remove_required_host(&mut self, host: &Host) -> bool {
+        let was_required = self.requirements.hosts.contains(host);
+        self.requirements.hosts.retain(|other| other != host);
+        was_required
     }
 
     /// Fetches the certificate or keeps the installed one, and checks it. All refusals are returned at once.

@@ -13,6 +13,7 @@ use crate::node::certificates::CertificateProvisioner;
 use crate::node::desired_storage;
 use crate::node::disk_refusals::check_without_peers;
 use crate::node::inputs::NodeInputs;
+use crate::pki::Host;
 use crate::program::CommandError;
 use crate::storage;
 use crate::storage::ObservedFile;
@@ -77,14 +78,16 @@ fn check_certificate(
     certificate: &CertificateConfig,
     now: SystemTime,
 ) -> Result<Vec<String>, String> {
-    let provisioner = CertificateProvisioner::new(inputs, certificate).map_err(|error| error.message())?;
+    let mut provisioner = CertificateProvisioner::new(inputs, certificate).map_err(|error| error.message())?;
     let bundle = provisioner.fetch(now).map_err(|error| format!("{} [{}]", error_chain(&error), error.reason()))?;
-    let refusals = provisioner.preflight(&bundle, now).into_iter().filter(|finding| finding.is_refusal());
 
     // A pod that is older than `{hostIp}` has only the example. Any address of the leaf may be that of the next machine.
-    let example = format!("host {EXAMPLE_HOST_IP};");
-    let may_cover_machine = !bundle.leaf().ip_addresses().is_empty();
-    let messages = refusals.map(|refusal| refusal.with_reason());
-    let certain = messages.filter(|message| !(may_cover_machine && message.contains(&example)));
-    Ok(certain.map(|message| message.replace(&example, "host {hostIp};")).collect())
+    let needs_machine = provisioner.remove_required_host(&Host::Address(EXAMPLE_HOST_IP));
+    let mut findings = provisioner.preflight(&bundle, now);
+    if needs_machine && bundle.leaf().ip_addresses().is_empty() {
+        let leaf = bundle.leaf().fingerprint().short();
+        let message = format!("leaf {leaf} does not cover host {{hostIp}}; it has no IP address");
+        findings.push(Finding::refusal(Reason::HostNotCovered, message));
+    }
+    Ok(findings.iter().filter(|finding| finding.is_refusal()).map(Finding::with_reason).collect())
 }

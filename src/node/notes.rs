@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use crate::base::disk::{DiskStep, apply};
+use crate::base::{Severity, error_chain};
 use crate::cluster::read_no_follow;
 use crate::kafka::ClusterId;
 
@@ -24,13 +25,14 @@ pub const NOTE_MODE: u32 = 0o644;
 /// Writes a note for the next attempts of this pod: a file in the run folder with the id of the cluster, and the
 /// version of the format.
 ///
-/// Without a run folder nothing is written: a refused `init` creates no folder.
-pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) {
-    if run_folder.exists() {
-        let note = DiskStep::replace(run_folder.join(name), format!("{cluster_id}\nversion=1\n"), NOTE_MODE);
-        // Each attempt asks the other nodes again, and the refusal that follows matters more than this error.
-        let _ = apply([&note]);
+/// Without a run folder nothing is written: a refused `init` creates no folder. Returns a warning if the note cannot be written.
+pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> Option<String> {
+    if !run_folder.exists() {
+        return None;
     }
+    let note = DiskStep::replace(run_folder.join(name), format!("{cluster_id}\nversion=1\n"), NOTE_MODE);
+    let cause = error_chain(&apply([&note]).err()?);
+    Some(Severity::Warning.label(format!("the next attempt of this pod may not repeat this refusal: {cause}")))
 }
 
 pub fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {
@@ -51,5 +53,8 @@ mod tests {
         assert!(!missing.exists() && !has_note(&missing, LEADER_SEEN_FILE, &one));
         write_note(home.path(), LEADER_SEEN_FILE, &one);
         assert!(has_note(home.path(), LEADER_SEEN_FILE, &one) && !has_note(home.path(), LEADER_SEEN_FILE, &other));
+
+        std::fs::create_dir(home.path().join(UNMARKED_FILE)).unwrap();
+        assert!(write_note(home.path(), UNMARKED_FILE, &one).unwrap().contains(UNMARKED_FILE));
     }
 }

@@ -20,6 +20,7 @@ use crate::cluster::parse_duration;
 use crate::health::{OrderState, OrderStatus};
 use crate::on_call::agents;
 use crate::on_call::agents::{AgentArgs, SelectedAgent};
+use crate::on_call::wait::CommandWait;
 use crate::program::{CommandError, Exit};
 use crate::{agent_api, program};
 
@@ -138,14 +139,17 @@ async fn send_to_one_first(
         return send_to_all(others, order, timeout, bar).await;
     };
 
-    let status = wait_until(first, number, limit, bar, Some(Reason::NewCaNotTrusted)).await.inspect_err(skip_others)?;
+    let (wait, begun) = (CommandWait::new(bar), Instant::now());
+    let status =
+        wait_until(first, number, limit, &wait, Some(Reason::NewCaNotTrusted)).await.inspect_err(skip_others)?;
+    let remaining = limit.saturating_sub(begun.elapsed());
     if status.state == OrderState::Done {
         print_line(bar, &count_as_done(first, &status, bar));
         return send_to_all(others, order, timeout, bar).await;
     }
 
     send_to_all(others, order, timeout, bar).await?;
-    let status = wait_until_done(first, number, limit, bar).await?;
+    let status = wait_until_done(first, number, remaining, &wait).await?;
     print_line(bar, &count_as_done(first, &status, bar));
     Ok(())
 }
@@ -177,7 +181,7 @@ async fn send_to_one(
     bar.set_message(agent.name.clone());
     let number = send(&agent, &order).await?;
     let Some(timeout) = timeout else { return Ok(accepted_line(&agent, number)) };
-    let status = wait_until_done(&agent, number, timeout, &bar).await?;
+    let status = wait_until_done(&agent, number, timeout, &CommandWait::new(&bar)).await?;
     Ok(count_as_done(&agent, &status, &bar))
 }
 
@@ -197,14 +201,14 @@ pub async fn send(agent: &SelectedAgent, order: &OrderKind) -> Result<u64, Comma
     accepted.map_err(|error| agent_failure(&agent.name, &error))
 }
 
-/// An order that has failed or was refused is an error.
-pub async fn wait_until_done(
+/// An order that has failed or was refused is an error. `outer` learns what the order waits for.
+pub(crate) async fn wait_until_done(
     agent: &SelectedAgent,
     number: u64,
     timeout: Duration,
-    bar: &ProgressBar,
+    outer: &CommandWait,
 ) -> Result<OrderStatus, CommandError> {
-    wait_until(agent, number, timeout, bar, None).await
+    wait_until(agent, number, timeout, outer, None).await
 }
 
 /// As [`wait_until_done`], but also returns an order that is running with the reason `enough`.
@@ -212,41 +216,43 @@ async fn wait_until(
     SelectedAgent { name, address }: &SelectedAgent,
     number: u64,
     timeout: Duration,
-    bar: &ProgressBar,
+    outer: &CommandWait,
     enough: Option<Reason>,
 ) -> Result<OrderStatus, CommandError> {
-    let deadline = Instant::now() + timeout;
-    let mut pause = FIRST_POLL_INTERVAL;
-    loop {
-        // The last request gets its full time too, because the state of the order explains a timeout.
-        let status = agent_api::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await;
-        let is_last = Instant::now() + pause >= deadline;
-        match status {
-            Ok(status) => {
-                let OrderStatus { state, reason, message, .. } = &status;
-                let failure =
-                    |exit| CommandError::new(exit, Reason::OrderFailed, format!("{name}: {message} ({reason})"));
-                match state {
-                    OrderState::Done => return Ok(status),
-                    OrderState::Running if enough.is_some_and(|enough| *reason == enough) => return Ok(status),
-                    OrderState::Failed => return Err(failure(Exit::Retryable)),
-                    OrderState::Refused => return Err(failure(Exit::ActionRequired)),
-                    OrderState::Running | OrderState::Unknown if is_last => {
-                        let message = format!("{name}: not done after {} s: {message} ({reason})", timeout.as_secs());
-                        return Err(CommandError::new(Exit::Retryable, Reason::OrderTimedOut, message));
+    let wait = CommandWait::new(&ProgressBar::hidden());
+    let poll = async {
+        let mut pause = FIRST_POLL_INTERVAL;
+        loop {
+            let cause = match agent_api::fetch_order_status(address, number, Instant::now() + RESPONSE_TIMEOUT).await {
+                Ok(status) => {
+                    let cause = format!("{} ({})", status.message, status.reason);
+                    let failure = |exit| CommandError::new(exit, Reason::OrderFailed, format!("{name}: {cause}"));
+                    match status.state {
+                        OrderState::Done => return Ok(status),
+                        OrderState::Running if enough.is_some_and(|enough| status.reason == enough) => {
+                            return Ok(status);
+                        }
+                        OrderState::Failed => return Err(failure(Exit::Retryable)),
+                        OrderState::Refused => return Err(failure(Exit::ActionRequired)),
+                        OrderState::Running | OrderState::Unknown => cause,
                     }
-                    OrderState::Running | OrderState::Unknown => bar.set_message(format!("{name}: {reason}")),
                 }
-            }
-            Err(error @ AgentError::Refused { .. }) => return Err(agent_failure(name, &error)),
-            Err(error) if is_last || !error.is_retryable() => return Err(agent_failure(name, &error)),
-            // An agent may not respond for some time.
-            Err(error) => bar.set_message(format!("{name}: {}", error.reason())),
+                Err(error) if matches!(error, AgentError::Refused { .. }) || !error.is_retryable() => {
+                    return Err(agent_failure(name, &error));
+                }
+                // An agent may not respond for some time.
+                Err(error) => error_chain(&error),
+            };
+            outer.set_cause(format!("{name}: {cause}"));
+            wait.set_cause(cause);
+            sleep(pause).await;
+            pause = (2 * pause).min(MAX_POLL_INTERVAL);
         }
-        bar.tick();
-        sleep(pause).await;
-        pause = (2 * pause).min(MAX_POLL_INTERVAL);
-    }
+    };
+    wait.limit(timeout, "its agent does not respond", poll).await.map_err(|cause| {
+        let message = format!("{name}: not done after {} s: {cause}", timeout.as_secs());
+        CommandError::new(Exit::Retryable, Reason::OrderTimedOut, message)
+    })?
 }
 
 fn agent_failure(name: &str, error: &AgentError) -> CommandError {

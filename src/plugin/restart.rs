@@ -7,13 +7,14 @@
 //!
 //! This file does I/O.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 use crate::base::reporting::pluralize;
 use crate::base::{Reason, Severity, error_chain};
@@ -43,7 +44,7 @@ use crate::{agent_api, session};
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
 Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
-other pods are ready, its agent reports that the node can stop safely, and it could be created again. The next pod follows when the \
+other pods are ready, its agent reports that the node can stop safely, and it could be created again. Pods whose Kafka does not run go first, without these checks. The next pod follows when the \
 new one is ready and reports a healthy quorum. The webhook also waits for minReadySeconds of the StatefulSet. \
 Kafka returns the partitions to their preferred leaders within five minutes. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
@@ -283,20 +284,24 @@ impl RollingRestart<'_> {
     /// `together` are the pods that restart at the same time, with this one. Returns the warnings.
     async fn evict(&self, pod: &ClusterPod, together: &[ClusterPod]) -> Result<Vec<String>, CommandError> {
         let name = pod.name();
+        let retry_at = Cell::new(Instant::now());
         self.progress
             .retry_until(&format!("{name} cannot stop yet"), async || {
+                sleep_until(retry_at.get()).await;
                 let pods = self.session.list_pods().await?;
                 let same = pods.iter().find(|one| one.metadata.uid == pod.metadata.uid);
                 let Some(pod) = same.filter(|one| one.metadata.deletion_timestamp.is_none()) else {
                     return Ok(Vec::new());
                 };
-                if let Err(cause) = restart_order::check_other_pods(together, &self.session.pods, &pods) {
+                if pod.needs_stop_check()
+                    && let Err(cause) = restart_order::check_other_pods(together, &self.session.pods, &pods)
+                {
                     let snapshot = self.session.fetch_status(pod).await.ok();
                     return Err(self.with_way_out(&cause, snapshot.as_ref()).await.into());
                 }
                 let warnings = self.check_stop(pod).await.map_err(|refusal| refusal.into_step_error(name))?;
                 if let Err(error) = self.session.api.create::<Json>(&self.eviction_path(pod)?, &eviction(pod)).await {
-                    sleep(EVICTION_RETRY_DELAY).await;
+                    retry_at.set(Instant::now() + EVICTION_RETRY_DELAY);
                     return Err(error.into());
                 }
                 Ok(warnings)
@@ -331,6 +336,9 @@ impl RollingRestart<'_> {
 
     /// Returns the warnings. The agent is queried last, so that its verdict is recent when the pod is evicted.
     async fn check_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
+        if !pod.needs_stop_check() {
+            return Ok(Vec::new());
+        }
         self.check_settings(pod).await?;
         if let Some(cause) = session::find_obstacle(&self.session.api, pod).await? {
             let accept = format!("annotate it with {ACCEPT_ANNOTATION}={}", Reason::DisruptionUnsafe);

@@ -5,20 +5,22 @@
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::base::{Reason, error_chain};
 use crate::kubernetes::ApiError;
-use crate::on_call::{print_line, progress_bar, span};
+use crate::on_call::{CommandWait, print_line, progress_bar, span};
 use crate::program::{CommandError, Exit};
 use crate::session::cluster_session::CommandAccess;
 
 pub(crate) struct CommandProgress {
     pub bar: ProgressBar,
+    pub wait: CommandWait,
     /// The beginning of a message about an error of the API server, such as `cannot restart the pods of events`.
     operation: String,
-    /// For each step, with the reason of the error after it.
-    timeout: (Duration, Reason),
+    /// For each step.
+    pub timeout: Duration,
+    timeout_reason: Reason,
 }
 
 /// Why the check of a step did not succeed.
@@ -48,7 +50,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CommandProgress {
     pub(crate) fn new(operation: String, timeout: Duration, timeout_reason: Reason) -> Self {
-        Self { bar: progress_bar(0), operation, timeout: (timeout, timeout_reason) }
+        let bar = progress_bar(0);
+        Self { wait: CommandWait::new(&bar), bar, operation, timeout, timeout_reason }
     }
 
     pub(crate) fn print(&self, line: &str) {
@@ -57,22 +60,42 @@ impl CommandProgress {
 
     /// Shows what a command waits for. Without a terminal, a line is printed if that differs from `last`.
     pub(crate) fn show_wait(&self, elapsed: &str, cause: String, last: &mut String) {
-        self.bar.set_message(cause.clone());
+        self.wait.set_cause(cause.clone());
         if self.bar.is_hidden() && cause != *last {
             self.print(&format!("{elapsed:>4}  waiting: {cause}"));
         }
         *last = cause;
     }
 
-    /// Repeats `check` until it succeeds. `state` and the error describe what the step waits for. They are shown on
-    /// the bar and after a timeout. Without a terminal, a line is printed whenever they change.
+    /// Runs one step, for at most the timeout. `state` names the step until it has set a cause.
+    pub(crate) async fn limit<T>(
+        &self,
+        state: &str,
+        step: impl Future<Output = Result<T, CommandError>>,
+    ) -> Result<T, CommandError> {
+        let first_cause = format!("{state}: the API server or an agent has not responded yet");
+        self.wait.limit(self.timeout, &first_cause, step).await.map_err(|cause| {
+            let message = format!("timeout after {}: {cause}", span(self.timeout));
+            CommandError::new(Exit::Retryable, self.timeout_reason, message)
+        })?
+    }
+
+    /// A step that repeats `check` until it succeeds. `state` and the error describe what the step waits for. They are
+    /// shown on the bar and after a timeout. Without a terminal, a line is printed whenever they change.
     pub(crate) async fn retry_until<T>(
         &self,
         state: &str,
         check: impl AsyncFn() -> Result<T, StepError>,
     ) -> Result<T, CommandError> {
-        let (timeout, reason) = self.timeout;
-        let deadline = Instant::now() + timeout;
+        self.limit(state, self.retry_within_step(state, check)).await
+    }
+
+    /// The same as a part of a step, which has the limit.
+    pub(crate) async fn retry_within_step<T>(
+        &self,
+        state: &str,
+        check: impl AsyncFn() -> Result<T, StepError>,
+    ) -> Result<T, CommandError> {
         let mut printed = String::new();
         loop {
             let cause = match check().await {
@@ -84,15 +107,10 @@ impl CommandProgress {
                     failure => return Err(failure),
                 },
             };
-            self.bar.set_message(format!("{state}: {cause}"));
-            self.bar.tick();
+            self.wait.set_cause(format!("{state}: {cause}"));
             if self.bar.is_hidden() && printed != cause {
                 self.print(&format!("{state}: {cause}"));
                 printed.clone_from(&cause);
-            }
-            if Instant::now() >= deadline {
-                let message = format!("timeout after {}: {state}: {cause}", span(timeout));
-                return Err(CommandError::new(Exit::Retryable, reason, message));
             }
             sleep(POLL_INTERVAL).await;
         }

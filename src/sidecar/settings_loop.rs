@@ -55,6 +55,7 @@ struct SettingsComparison {
     certificate_refusals: Vec<String>,
     /// Why `init` would refuse the mounted record of a recovery, or its absence.
     record_refusal: Option<ReportedError>,
+    lacks_properties: bool,
 }
 
 /// What the loop has last passed on.
@@ -64,6 +65,7 @@ struct PublishedSettings {
     certificate_refusals: Vec<String>,
     record_refusal: Option<ReportedError>,
     pool_size: PoolSize,
+    lacks_properties: bool,
 }
 
 /// Replaces the nodes that `init` has accepted by those of the mounted settings. It is called before the loops start:
@@ -133,6 +135,10 @@ impl PublishedSettings {
         wanted: &mut WantedProperties,
         result: SettingsComparison,
     ) {
+        if self.lacks_properties != result.lacks_properties {
+            publish_missing_properties(context, result.lacks_properties);
+            self.lacks_properties = result.lacks_properties;
+        }
         let SettingsComparison { present, changed_keys, properties, certificate_refusals, record_refusal, .. } = result;
         if self.record_refusal != record_refusal {
             publish_record_refusal(context, record_refusal.as_ref());
@@ -166,6 +172,14 @@ impl PublishedSettings {
             self.comparison = Some(comparison);
         }
     }
+}
+
+/// The condition has no deadline: an unhealthy node would delay the restart that ends it.
+fn publish_missing_properties(context: &SidecarContext, is_missing: bool) {
+    let message =
+        "the run folder has no server.properties, so Kafka cannot start; only `init` of a new pod fills that folder";
+    let condition = HealthCondition::without_deadline(Reason::PropertiesMissing, message, SystemTime::now());
+    context.publisher.set_conditions("run folder", is_missing.then_some(condition));
 }
 
 /// The loop does not wait for the disk.
@@ -205,7 +219,16 @@ fn compare(
         check_storage(&inputs, started_with)?;
         Ok(changed_keys(&inputs, run_folder))
     });
-    SettingsComparison { reader, present, changed_keys, properties, certificate_refusals, record_refusal }
+    let lacks_properties = run_folder.join("server.properties").try_exists().is_ok_and(|exists| !exists);
+    SettingsComparison {
+        reader,
+        present,
+        changed_keys,
+        properties,
+        certificate_refusals,
+        record_refusal,
+        lacks_properties,
+    }
 }
 
 /// Checks the log directories against changed settings. That reads the metadata log, so it is done only after a change

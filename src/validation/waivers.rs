@@ -10,7 +10,6 @@
 //! (`src/webhook/chart_settings.rs`). The checks of StatefulSets and Services are in the other files of this module.
 
 use crate::base::{Finding, Reason};
-use crate::cluster::OPEN_TO_ALL;
 use crate::kubernetes::ACCEPT_ANNOTATION;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +17,7 @@ pub(super) enum Waiver {
     /// The new ConfigMap lists the reason in `kraftlet.dev/accept`.
     Annotation,
     /// Only the new ConfigMap lists it. An annotation that was left behind must not admit the next loss of records,
-    /// or the next CA.
+    /// the next CA, or the removal of the next last ACL.
     NewAnnotation,
     /// The old ConfigMap lists it. The revert of an accepted commit also removes its annotation.
     FormerAnnotation,
@@ -40,27 +39,22 @@ impl Waiver {
     pub(super) fn reasons(self) -> &'static [Reason] {
         use Reason::{
             ChangeNeedsStages, LogDirsChanged, NodeIdsChanged, NodeNotDrained, OtherClientsAffected, PropertiesInvalid,
-            PropertiesUnused, QuorumTypeChanged, RetentionDropped, SuperUsersFromOtherCa, VotersChanged,
+            PropertiesUnused, QuorumTypeChanged, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa, VotersChanged,
         };
         match self {
             // The settings do not show all that can make these safe. A property file of the pods may replace an invalid line.
             Self::Annotation       => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, PropertiesInvalid, QuorumTypeChanged],
-            Self::NewAnnotation    => &[PropertiesUnused, RetentionDropped, SuperUsersFromOtherCa],
+            Self::NewAnnotation    => &[PropertiesUnused, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa],
             Self::FormerAnnotation => &[ChangeNeedsStages],
             // Not the retention, which the agents change without a restart.
-            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, SuperUsersFromOtherCa, VotersChanged],
+            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, ResourceOpenedToAll, SuperUsersFromOtherCa, VotersChanged],
             Self::RevertOfReplicas => &[VotersChanged],
             Self::RunningPods      => &[ChangeNeedsStages],
-            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, RetentionDropped, SuperUsersFromOtherCa],
+            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa],
         }
     }
 
-    /// The annotation that the first ACL of a resource has needed must not admit the removal of the last.
     pub(super) fn is_for(self, finding: &Finding) -> bool {
-        let opens = finding.reason == Reason::OtherClientsAffected && finding.message.contains(OPEN_TO_ALL);
-        if matches!(self, Self::Annotation | Self::NewAnnotation) && opens {
-            return self == Self::NewAnnotation;
-        }
         self.reasons().contains(&finding.reason)
     }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::kubernetes::{CLUSTER_ANNOTATION, HOST_IP_VARIABLE, INIT_CONTAINER, PodName, list, text};
+use crate::kubernetes::{CLUSTER_ANNOTATION, HOST_IP_VARIABLE, INIT_CONTAINER, PodName, list, quantity_bytes, text};
 use crate::workloads::pod::Pod;
 
 /// Its size has no limit, so webhook and signer do not use it.
@@ -17,6 +18,8 @@ pub struct ClusterPod {
     pod: Pod,
     details: PodDetails,
     has_only_ipv6: bool,
+    /// The last change through the subresource `resize`.
+    resized_at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -33,6 +36,7 @@ struct ContainerDetails {
     name: String,
     env: Vec<EnvironmentVariable>,
     volume_mounts: Vec<VolumeMount>,
+    resources: Value,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -119,6 +123,18 @@ impl ClusterPod {
         variables.find(|one| one.value.split_whitespace().any(|found| found == word)).map(|one| one.name.as_str())
     }
 
+    /// `KAFKA_HEAP_OPTS` and the memory limit of Kafka's container, in bytes.
+    pub(crate) fn heap_options_and_limit(&self) -> Option<(&str, f64)> {
+        let kafka = self.kafka_details()?;
+        let options = kafka.env.iter().rfind(|variable| variable.name == "KAFKA_HEAP_OPTS")?;
+        Some((&options.value, quantity_bytes(kafka.resources.pointer("/limits/memory")?.as_str()?)?))
+    }
+
+    pub(crate) fn was_resized_while_kafka_ran(&self) -> bool {
+        let started_at = self.kafka_container().and_then(|kafka| self.status.running_since(kafka));
+        started_at.is_some() && started_at <= self.resized_at
+    }
+
     /// The name of the volume with this path of Kafka's container, if that volume is deleted with the pod.
     pub fn temporary_volume(&self, path: &Path) -> Option<&str> {
         let kafka = self.kafka_details()?;
@@ -164,7 +180,10 @@ impl TryFrom<Value> for ClusterPod {
         let addresses = list(pod.get("status"), "podIPs");
         let is_ipv6 = |address: &Value| text(address, "ip").is_some_and(|ip| ip.contains(':'));
         let has_only_ipv6 = !addresses.is_empty() && addresses.iter().all(is_ipv6);
-        Ok(Self { pod: Pod::deserialize(pod)?, details, has_only_ipv6 })
+        let changes = list(pod.get("metadata"), "managedFields").iter();
+        let resizes = changes.filter(|change| text(change, "subresource") == Some("resize"));
+        let resized_at = resizes.filter_map(|change| text(change, "time")?.parse().ok()).max();
+        Ok(Self { pod: Pod::deserialize(pod)?, details, has_only_ipv6, resized_at })
     }
 }
 

@@ -6,6 +6,7 @@
 mod bounded;
 mod metadata;
 mod kafka_container;
+mod jvm_options;
 mod pod_status;
 mod pod;
 mod cluster_pod;
@@ -14,6 +15,7 @@ mod stateful_set;
 pub(crate) mod testing;
 
 pub use cluster_pod::{ClusterPod, choose_cluster, pods_by_cluster};
+pub(crate) use jvm_options::{heap_bytes, jvm_option};
 pub use kafka_container::{
     ContainerTraits, ISTIO_PROXY, KAFKA_CONTAINER, KafkaContainerMatch, LINKERD_PROXY, find_kafka_container,
 };

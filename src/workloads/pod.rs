@@ -155,6 +155,11 @@ impl Pod {
             && kafka.map_or_else(|| self.status.is_any_running(), |name| self.is_running(name))
     }
 
+    /// The rule of the webhook and of `restart`: a pod whose Kafka does not run takes nothing from its cluster, and may stop.
+    pub fn needs_stop_check(&self) -> bool {
+        self.is_kafka_running() && self.metadata.deletion_timestamp.is_none()
+    }
+
     pub fn is_running(&self, container: &str) -> bool {
         self.status.is_running(container)
     }

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodIP;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 use crate::base::reporting::BoundedText;
 use crate::kubernetes::{ContainerExit, ExitSequel};
@@ -40,6 +39,8 @@ pub(crate) struct PodCondition {
     r#type: String,
     #[serde(deserialize_with = "bounded::name")]
     pub status: String,
+    #[serde(deserialize_with = "bounded::name")]
+    reason: String,
     #[serde(deserialize_with = "bounded::text")]
     message: String,
     pub last_transition_time: Option<String>,
@@ -52,13 +53,14 @@ struct PodContainerStatus {
     state: PodContainerState,
     last_state: PodContainerState,
     restart_count: u32,
+    ready: bool,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct PodContainerState {
     waiting: Option<ContainerStateDetails>,
-    running: Option<IgnoredAny>,
+    running: Option<ContainerStateDetails>,
     terminated: Option<ContainerStateDetails>,
 }
 
@@ -70,6 +72,7 @@ struct ContainerStateDetails {
     #[serde(deserialize_with = "bounded::text")]
     message: String,
     exit_code: i32,
+    started_at: Option<String>,
     finished_at: Option<String>,
 }
 
@@ -102,6 +105,21 @@ impl PodStatus {
 
     pub(crate) fn ready_condition(&self) -> Option<&PodCondition> {
         self.conditions.iter().find(|condition| condition.r#type == "Ready")
+    }
+
+    /// Whether the kubelet reports every container as ready, and no readiness gate holds the pod.
+    pub(crate) fn are_containers_ready(&self) -> bool {
+        let is_gated = self.ready_condition().is_some_and(|ready| ready.reason == "ReadinessGatesNotReady");
+        !is_gated
+            && self.is_any_running()
+            && self
+                .statuses()
+                .all(|one| one.ready || one.state.terminated.as_ref().is_some_and(|end| end.exit_code == 0))
+    }
+
+    pub(crate) fn running_since(&self, container: &str) -> Option<Timestamp> {
+        let status = self.statuses().find(|status| status.name == container)?;
+        status.state.running.as_ref()?.started_at.as_ref()?.parse().ok()
     }
 
     /// How a container has ended the last time; `None` if it never has.

@@ -22,6 +22,8 @@ pub struct StatefulSetSpec {
     pub min_ready_seconds: u32,
     #[serde(deserialize_with = "bounded::name")]
     pub service_name: String,
+    #[serde(deserialize_with = "bounded::name")]
+    pod_management_policy: String,
     ordinals: Ordinals,
     update_strategy: UpdateStrategy,
     template: ObjectTemplate,
@@ -146,6 +148,11 @@ impl StatefulSet {
     /// Whether its pods get a changed template only when a person deletes them.
     pub fn is_updated_on_delete(&self) -> bool {
         self.spec.update_strategy.r#type == "OnDelete"
+    }
+
+    /// Whether its controller replaces pods while none is ready. With `OrderedReady`, it waits for the first one.
+    pub fn updates_unready_pods(&self) -> bool {
+        !self.is_updated_on_delete() && self.spec.pod_management_policy == "Parallel"
     }
 
     /// Whether its controller has not processed its last change yet.

@@ -851,6 +851,13 @@ fn stateful_set_is_validated_at_admission() {
     assert_eq!(evaluate(&set(3)), Ok(InjectionPlan::default()));
     assert_eq!(evaluate(&set(1)).unwrap().warnings.len(), 1);
     assert_eq!(evaluate(&set(4)).unwrap_err().reason().name(), "ReplicasMismatch");
+    for (strategy, want) in
+        [("OnDelete", None), ("RollingUpdate", None), ("Recreate", Some("UpdateStrategyUnsupported"))]
+    {
+        let mut changed = set(3);
+        changed["spec"]["updateStrategy"] = json!({"type": strategy});
+        assert_eq!(evaluate(&changed).err().map(|refusal| refusal.reason().name()), want);
+    }
     let dynamic = "quorum: {type: dynamic}\nformed: true\ncertificates: {node: {source: {signer: {}}}}\n";
     assert_eq!(evaluate_with(&set(4), &Arc::new(cluster(dynamic))).unwrap().warnings.len(), 1);
     let scaled = |set_before: u32, set_after: &Value| {

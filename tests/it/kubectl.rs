@@ -479,6 +479,17 @@ fn rebalance_repeats_its_order_until_the_end() {
 }
 
 #[test]
+fn order_inside_a_step_ends_with_the_timeout_of_that_step() {
+    let proxied = cluster();
+    let running = order("Running", "OrderAccepted", "it waits for Kafka");
+    let responses = [("/v1/rebalance", (202, json!({"order": 1}))), ("/v1/orders/1", (200, running))];
+    proxied.agents.lock().unwrap().get_mut("events-0").unwrap().extend(responses);
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rebalance events-0 --timeout 1s");
+    let want = "error: timeout after 1s: events-0: it waits for Kafka (OrderAccepted) [RebalanceTimedOut]\n";
+    assert_eq!((code, failed.as_str()), (1, want));
+}
+
+#[test]
 fn restart_of_blind_agents_needs_accept_unknown() {
     let proxied = cluster();
     for (pod, blocker) in [("events-0", Reason::QuorumMajorityAtRisk), ("events-1", Reason::QuorumNotObservable)] {

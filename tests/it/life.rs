@@ -381,6 +381,14 @@ fn enlarge_ignores_an_error_that_is_over() {
 }
 
 #[test]
+fn smaller_size_is_not_advised_once_the_volume_has_grown() {
+    let proxied = installed();
+    set_claim_status(&proxied, &resizing("NodeResizeInfeasible", "200Gi", &["NodeResizeError"]));
+    let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "enlarge events --size 200Gi");
+    assert!(code == 2 && failed.contains("the volume has grown") && !failed.contains("smaller size"), "{failed}");
+}
+
+#[test]
 fn enlarge_stops_at_an_infeasible_size() {
     let proxied = installed();
     set_claim_status(&proxied, &resizing("ControllerResizeInfeasible", "200Gi", &["ControllerResizeError"]));

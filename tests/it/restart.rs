@@ -111,3 +111,23 @@ fn restart_warns_of_partitions_with_too_few_replicas() {
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1");
     assert!(code == 0 && printed.starts_with(&format!("events-1: evicted\n{warning}")), "{printed}{failed}");
 }
+
+#[test]
+fn pod_whose_kafka_does_not_run_may_stop() {
+    let refusal = (503, json!({"safe": false, "message": "QuorumUnknown"}));
+    for (does_kafka_run, does_agent_run) in [(true, true), (false, true), (false, false)] {
+        let proxied = cluster();
+        proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/safe-to-stop", refusal.clone());
+        proxied.objects.edit(POD, |pod| {
+            let state = |is_running| if is_running { json!({"running": {}}) } else { json!({"waiting": {}}) };
+            pod["status"]["containerStatuses"][0]["state"] = state(does_kafka_run);
+            pod["status"]["initContainerStatuses"][0]["state"] = state(does_agent_run);
+        });
+        // Another pod that is not ready does not keep it either.
+        let other = POD.replace("events-1", "events-0");
+        proxied.objects.edit(&other, |pod| pod["status"]["conditions"][0]["status"] = json!("False"));
+
+        let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1 --timeout 1s");
+        assert_eq!(is_evicted(&proxied), !does_kafka_run, "{printed}{failed}");
+    }
+}

@@ -357,7 +357,8 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
         commit(new, &format!("{new}\nstrictProperties: true")).await.unwrap();
 
         let mut accepted = config_map(new);
-        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
+        let reason = if want.contains("open to all") { "ResourceOpenedToAll" } else { "OtherClientsAffected" };
+        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": reason});
         update(&config_map(old), &accepted, Some(true)).await.unwrap();
     }
 
@@ -374,7 +375,7 @@ async fn annotation_of_a_first_acl_admits_no_removal_of_a_last() {
                 "properties: {{all: {{allow.everyone.if.no.acl.found: {value}}}}}\n\
                  clients: {{allow: [{{principal: 'User:CN=a', consume: [{topics}]}}]}}"
             ));
-            map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
+            map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected,ResourceOpenedToAll"});
             map
         };
         update(&accepted("a"), &accepted("a, b"), Some(true)).await.unwrap();

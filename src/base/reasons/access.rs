@@ -105,11 +105,16 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Run `kubectl kraftlet revoke --restore`. The mounts follow within two minutes.
     RevocationsNotStored,
 
-    /// The settings lock out clients that they do not name, open a topic or a group to all, or make anonymous clients super users. The webhook refuses the
+    /// The settings lock out clients that they do not name, or make anonymous clients super users. The webhook refuses the
     /// commit that causes this in a running cluster.
     ///
     /// Follow the message, or accept this reason. See [Rights](rules.md#acls-of-applications).
     OtherClientsAffected,
+
+    /// With `allow.everyone.if.no.acl.found`, a change removes the last ACL of a topic or a group, which opens it to all.
+    ///
+    /// Leave an entry for it, or accept this reason in the same change. See [Rights](rules.md#acls-of-applications).
+    ResourceOpenedToAll,
 
     /// The agent of the leader has granted or withdrawn rights of `clients.allow`.
     ///

@@ -119,6 +119,12 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Raise its memory limit](../how-to/restart-nodes.md#change-memory-and-cpu), or lower the heap.
     KafkaOomKilled,
 
+    /// The heap of a running Kafka leaves less than 80 MiB of its memory limit, for example after an in-place resize.
+    ///
+    /// After a resize, restart the pod. With `-Xmx`, [raise the limit](../how-to/restart-nodes.md#change-memory-and-cpu), or
+    /// lower the heap.
+    HeapExceedsLimit,
+
     /// Kafka has ended without a free file descriptor.
     ///
     /// Raise the limit of the container runtime, or set `max.connections`, or move partitions to other brokers.
@@ -223,8 +229,14 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A pod is not ready. If its machine starts no container, `doctor` quotes its newest warning, such as `FailedMount`.
     ///
-    /// Read the failed checks in the finding, then run `kubectl describe pod`.
+    /// Read the failed checks in the finding, then run `kubectl describe pod`. If only Kubernetes holds the pod as not
+    /// ready, `doctor` prints how to replace it.
     PodNotReady,
+
+    /// The kubelet has evicted a pod, for example for lack of memory or disk on its machine. No webhook checks that.
+    ///
+    /// Remove the shortage that the quoted Event names. The warning ends with that Event, by default after an hour.
+    PodEvicted,
 
     /// A StatefulSet has fewer pods than it should. `doctor` quotes its newest Event `FailedCreate`.
     ///

@@ -193,6 +193,11 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Change `replicas` in the settings first, then in the StatefulSet.
     ReplicasMismatch,
 
+    /// The StatefulSet has an `updateStrategy` that kraftlet does not know, such as `Recreate`.
+    ///
+    /// Use `RollingUpdate` or `OnDelete`.
+    UpdateStrategyUnsupported,
+
     /// A label of the webhook's metrics: a request was no admission review, was too large, or waited too long for
     /// memory.
     ///

@@ -16,6 +16,7 @@
 //! - Truststores have their own install, reload and verify tasks, started by the CA rotation. Only the process that
 //!   installed a truststore can roll it back: after a restart it is unknown what the backup belongs to.
 //! - An order is an event that is recorded in the state. It never cancels a running task.
+//! - `refresh-trust` has a task of its own. Its failure ends the order, and is no failure of the renewal.
 //! - Each task has a number. The result of an older task is ignored, so late and repeated results have no effect.
 //! - Times are compared with the clock, and no remaining wait is longer than the original one. So a clock change
 //!   can only shorten or restart a wait.
@@ -107,6 +108,16 @@ impl RenewalState {
         self.fetched.is_some() || self.unverified_leaf != UnverifiedLeaf::Nothing
     }
 
+    fn handle_plan(&mut self, result: Result<(), RenewalError>) {
+        if result.is_err() {
+            self.removal_order = RemovalOrderState::None;
+        }
+        if self.refresh_order == RefreshOrderState::Fetched {
+            self.refresh_order =
+                if result.is_ok() { RefreshOrderState::Planned } else { RefreshOrderState::Finished(result) };
+        }
+    }
+
     fn finish_refresh(&mut self) {
         let is_loaded = self.planned_truststore == PlannedTruststore::Unchanged && self.has_verified_truststore();
         if self.refresh_order == RefreshOrderState::Planned && is_loaded {
@@ -132,6 +143,10 @@ impl RenewalState {
         error: RenewalError,
         now: SystemTime,
     ) -> Option<RenewalTask> {
+        if task == RenewalTask::RefreshTrust {
+            self.refresh_order = RefreshOrderState::Finished(Err(error));
+            return None;
+        }
         self.failures = self.failures.saturating_add(1);
         let left = self.installed.map_or(Duration::ZERO, |leaf| leaf.validity.remaining(now));
         let again_at = now.checked_add(retry_delay(policy.jitter, self.failures, left));
@@ -160,7 +175,8 @@ impl RenewalState {
                     self.source_fetch_at = fetch_at;
                 }
             }
-            RenewalTask::CheckPeers
+            RenewalTask::RefreshTrust
+            | RenewalTask::CheckPeers
             | RenewalTask::Install(StoreRole::Keystore)
             | RenewalTask::Reload(StoreRole::Keystore)
             | RenewalTask::Verify(StoreRole::Keystore)
@@ -217,6 +233,11 @@ impl RenewalState {
             return self.start_task(next.unwrap_or(RenewalTask::Install(StoreRole::Truststore)), now);
         }
 
+        if self.refresh_order == RefreshOrderState::Given {
+            self.refresh_order = RefreshOrderState::Running;
+            return self.start_task(RenewalTask::RefreshTrust, now);
+        }
+
         // The installed leaf is verified before it is replaced: at the start the source may be reported as changed.
         let awaits_first_verification = self.retry_at.is_none() && self.has_pending_leaf() && self.fetched.is_none();
         if (self.order == RenewalOrderState::Given || reached(self.source_fetch_at)) && !awaits_first_verification {
@@ -250,15 +271,14 @@ impl RenewalState {
     /// Waits for the task, or takes its timeout as a failure. `None` if nothing runs any more.
     fn check_running_task(&mut self, policy: &RenewalPolicy, now: SystemTime) -> Option<RenewalAction> {
         let (task, until) = self.running.take()?;
-        let (time_limit, reason) = task.timeout();
+        let (time_limit, _) = task.timeout();
         let until = limit_wait(until, now, time_limit);
         if now < until {
             self.running = Some((task, until));
             return Some(RenewalAction::Wait { until });
         }
 
-        let error = RenewalError::new(reason, format!("no result within {} s", time_limit.as_secs()));
-        let next = self.schedule_retry(policy, task, error, now)?;
+        let next = self.schedule_retry(policy, task, RenewalError::timed_out(task), now)?;
         Some(self.start_task(next, now))
     }
 
@@ -332,8 +352,7 @@ pub fn step_renewal(
         RenewalEvent::Ordered => state.order = RenewalOrderState::Given,
         RenewalEvent::PeerHasOtherCa => state.source_fetch_at = Some(now),
         RenewalEvent::RefreshOrdered => state.refresh_order = RefreshOrderState::Given,
-        RenewalEvent::Refreshed(Ok(())) => state.refresh_order = RefreshOrderState::Planned,
-        RenewalEvent::Refreshed(Err(error)) => state.refresh_order = RefreshOrderState::Finished(Err(error)),
+        RenewalEvent::PlannedForOrder(result) => state.handle_plan(result),
         RenewalEvent::RemovalOrdered => state.removal_order = RemovalOrderState::Given,
         RenewalEvent::OldCasFound(old_cas) => state.removal_order = state.removal_order.narrowed(&old_cas),
         RenewalEvent::TruststorePlanned(truststore) => state.planned_truststore = truststore,

@@ -5,8 +5,8 @@ use std::time::SystemTime;
 use crate::base::Reason;
 use crate::certificates::renewal::{PEER_RETRY_DELAY, RenewalState};
 use crate::certificates::renewal_task::{
-    FetchedContent, LeafIdentity, LeafIssuance, RenewalError, RenewalOrderState, RenewalPolicy, RenewalResult,
-    RenewalTask, RollbackSupport, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
+    FetchedContent, LeafIdentity, LeafIssuance, RefreshOrderState, RenewalError, RenewalOrderState, RenewalPolicy,
+    RenewalResult, RenewalTask, RollbackSupport, StoreRole, TaskResult, UnverifiedLeaf, UnverifiedTruststore,
 };
 
 impl RenewalState {
@@ -21,6 +21,13 @@ impl RenewalState {
         match (task, result) {
             (RenewalTask::Fetch, TaskResult::Fetched { leaf, content }) => {
                 self.handle_fetched(policy, leaf, content, now)
+            }
+            (RenewalTask::RefreshTrust, TaskResult::TrustRefreshed) => {
+                // An order that has arrived meanwhile needs a later response.
+                if self.refresh_order == RefreshOrderState::Running {
+                    self.refresh_order = RefreshOrderState::Fetched;
+                }
+                None
             }
             (RenewalTask::Preflight, TaskResult::Passed) => self.handle_passed(policy, now),
             (RenewalTask::CheckPeers, TaskResult::PeersReady) => Some(RenewalTask::Install(StoreRole::Keystore)),
@@ -58,6 +65,7 @@ impl RenewalState {
             (
                 task,
                 TaskResult::Fetched { .. }
+                | TaskResult::TrustRefreshed
                 | TaskResult::Passed
                 | TaskResult::PeersReady
                 | TaskResult::TruststoreFirst

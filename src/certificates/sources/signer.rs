@@ -255,11 +255,6 @@ impl SignerClient {
         Ok(Arc::new(config.with_root_certificates(roots).with_no_client_auth()))
     }
 
-    /// Whether the signer has refused a request because there were too many.
-    pub(crate) fn is_rate_limit(error: &SourceError) -> bool {
-        error_chain(error).ends_with(&format!("[{}]", Reason::RequestLimitExceeded))
-    }
-
     /// The server is not the signer, or its CA is not trusted.
     fn no_tls(&self, error: &dyn Error) -> SourceError {
         let message = format!("no TLS connection to the signer at {}", self.address);
@@ -335,7 +330,9 @@ impl BundleSource for SignerClient {
 
 fn refusal_error(status: u16, refusal: SignerApiRefusal) -> SourceError {
     let [reason, message] = [refusal.reason, refusal.message].map(|text| text.chars().take(1000).collect::<String>());
-    SourceError::new(Reason::SignerRequestRejected, format!("the signer refused the request: {message} [{reason}]"))
+    let known = Reason::from_name(&reason).unwrap_or(Reason::SignerRequestRejected);
+    SourceError::new(Reason::SignerRequestRejected, "the signer refused the request")
+        .with_cause(SourceError::new(known, format!("{message} [{reason}]")))
         // The token may be renewed soon, and the signer may not have observed a new pod yet.
         .retryable_if(matches!(status, 401 | 429 | 500..=599))
 }

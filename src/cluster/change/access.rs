@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::base::reporting::pluralize;
 use crate::base::{Finding, Reason};
 use crate::cluster::access_rules::{
-    ALLOW_EVERYONE_KEY, OPEN_TO_ALL, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
+    ALLOW_EVERYONE_KEY, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
 };
 use crate::cluster::change::pool_lines::pool_properties;
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
@@ -82,10 +82,10 @@ fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
     remaining.extend(resources_with_acls(before, |entry| entry.keeps_acls));
     let (kind, pattern) = first_uncovered(&resources_with_acls(before, |_| true), &remaining)?;
     let message = format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} {OPEN_TO_ALL}, also to a removed \
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} is open to all once it has no ACL, also to a removed \
          client. To keep it closed, leave an entry for it, such as one for an administrator"
     );
-    Some(Finding::refusal(Reason::OtherClientsAffected, message))
+    Some(Finding::refusal(Reason::ResourceOpenedToAll, message))
 }
 
 /// Whether a pool of brokers admits everybody to resources without ACLs, by the settings or by a variable.

@@ -263,8 +263,9 @@ fn evaluate_condition(condition: &HealthCondition, pod: &str, snapshot: &Snapsho
     // The remedy of a condition is written for the agent's own pod.
     match reason.known() {
         Some(Reason::BrokerFrozen) => {
-            found.with_evidence(restart_advice::FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
+            found.with_stop_advice(restart_advice::FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
         }
+        Some(Reason::PropertiesMissing) => found.with_next(NextCommand::RestartPod),
         Some(Reason::RevocationsNotStored) => found.with_next(NextCommand::RestoreRevocations),
         _ if found.area == DoctorArea::Disk => found.with_next(NextCommand::Describe),
         _ => found.with_next(NextCommand::Status),
@@ -277,6 +278,7 @@ fn condition_area(condition: &HealthCondition, snapshot: &Snapshot) -> DoctorAre
     match condition.reason.known() {
         Some(DiskInodesLow | LogDirNearlyFull | LogDirOffline | LogDirReadOnly | LogDirUnreadable) => DoctorArea::Disk,
         Some(Reason::ClockNotSynchronized) => DoctorArea::Clock,
+        Some(Reason::PropertiesMissing) => DoctorArea::Files,
         _ if is_renewal => DoctorArea::Renewal,
         Some(Reason::CaExpired | Reason::CertificateExpiresSoon) => DoctorArea::Certificates,
         _ => DoctorArea::Agent,

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::diagnosis::DoctorFinding;
+use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::text;
 use crate::workloads::ClusterPod;
 
@@ -18,6 +18,17 @@ pub fn quote_pod_warnings(pods: &[&ClusterPod], warnings: &[Value], findings: &m
             finding.evidence.insert(0, BoundedText::new(format_args!("{}: {quote}", pod.name())));
         }
     }
+}
+
+/// A warning for as long as Kubernetes keeps the Event, by default an hour.
+pub fn evicted_by_kubelet(pod: &str, events: &[Value]) -> Option<DoctorFinding> {
+    let is_own = |event: &&Value| event.pointer("/involvedObject/name").is_some_and(|name| name == pod);
+    let evictions = events.iter().filter(is_own).filter(|event| text(event, "reason") == Some("Evicted"));
+    // The descheduler and autoscalers use that reason too, with the type Normal.
+    let quote = quote_newest(evictions.filter(|event| text(event, "type") == Some("Warning")))?;
+    let cause = "the kubelet has evicted a pod of this node, without a check that it could stop";
+    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "pod").warning(Reason::PodEvicted, cause);
+    Some(found.with_evidence(format_args!("{pod}: {quote}")).with_next(NextCommand::Events))
 }
 
 pub(super) fn quote_newest<'a>(events: impl IntoIterator<Item = &'a Value>) -> Option<String> {

@@ -17,6 +17,7 @@ pub(super) mod agents;
 pub(super) mod changed_node;
 pub(super) mod formation;
 pub(super) mod containers;
+pub(super) mod heap;
 pub(super) mod events;
 pub(super) mod pods;
 pub(super) mod leftovers;

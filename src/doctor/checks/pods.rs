@@ -10,18 +10,23 @@ use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
 use crate::doctor::checks::properties::difference_reason;
 use crate::health::{NodeInfo, Snapshot};
-use crate::workloads::ClusterPod;
+use crate::workloads::{ClusterPod, StatefulSet};
 use crate::{agent_api, health};
 
 /// On a busy machine, or with a new disk, a node needs minutes to become ready.
 const START_DURATION: Duration = Duration::from_mins(5);
 
 /// Checks all pods.
-pub fn check_pods(pods: &[ClusterPod], snapshots: &[&Snapshot], now: SystemTime) -> Vec<DoctorFinding> {
+pub fn check_pods(
+    pods: &[ClusterPod],
+    sets: &[StatefulSet],
+    snapshots: &[&Snapshot],
+    now: SystemTime,
+) -> Vec<DoctorFinding> {
     // A controller that runs is not ready while the quorum lacks the others, so the nodes that are down come first.
     let mut pods: Vec<&ClusterPod> = pods.iter().collect();
     pods.sort_by_cached_key(|pod| !is_down(pod, snapshots));
-    let mut findings: Vec<DoctorFinding> = pods.iter().filter_map(|pod| not_ready(pod, snapshots, now)).collect();
+    let mut findings: Vec<DoctorFinding> = pods.iter().filter_map(|pod| not_ready(pod, sets, snapshots, now)).collect();
     // Pods with the same node id replace each other in the quorum.
     for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
         if pods.len() > 1 {
@@ -48,7 +53,12 @@ fn is_down(pod: &ClusterPod, snapshots: &[&Snapshot]) -> bool {
     links.any(|link| link.node_id == own.node.node_id && link.failure.is_some())
 }
 
-fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Option<DoctorFinding> {
+fn not_ready(
+    pod: &ClusterPod,
+    sets: &[StatefulSet],
+    snapshots: &[&Snapshot],
+    now: SystemTime,
+) -> Option<DoctorFinding> {
     let cause = pod.not_ready_reason()?;
     // The agent serves the readiness probe. Its end has a finding of its own.
     if containers::container_faults(pod, now).iter().any(|fault| matches!(fault, ContainerFault::AgentEnded(_))) {
@@ -58,8 +68,28 @@ fn not_ready(pod: &ClusterPod, snapshots: &[&Snapshot], now: SystemTime) -> Opti
         is_new(pod, now).then_some("the pod is less than five minutes old; if it is still starting, check again later");
     let snapshot = snapshots.iter().find(|one| one.node.pod.as_str() == pod.name());
     let failed = snapshot.map(|snapshot| health::readyz(snapshot, now).failures()).unwrap_or_default();
-    let found = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod").critical(Reason::PodNotReady, cause);
-    Some(found.with_evidence_lines(starting).with_evidence_lines(failed).with_next(NextCommand::Describe))
+    let object = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod");
+    let is_agent_ready = snapshot.is_some() && failed.is_empty() && pod.needs_stop_check();
+    if is_agent_ready && pod.status.are_containers_ready() {
+        return Some(outdated_readiness(&object, pod, sets));
+    }
+    let other_cause = is_agent_ready.then_some("its agent is ready; the Events of the pod show what else is not");
+    let found =
+        object.critical(Reason::PodNotReady, cause).with_evidence_lines(starting.into_iter().chain(other_cause));
+    Some(found.with_evidence_lines(failed).with_next(NextCommand::Describe))
+}
+
+/// A PodDisruptionBudget counts such pods as down, and may refuse every eviction. A rolling update evicts nothing.
+fn outdated_readiness(object: &CheckedObject, pod: &ClusterPod, sets: &[StatefulSet]) -> DoctorFinding {
+    let cause = "its agent and its containers are ready, but Kubernetes holds the pod as not ready, so Services send no \
+                 new client to it; a new pod ends that";
+    let found = object.critical(Reason::PodNotReady, cause);
+    match sets.iter().find(|set| set.replaces(pod) && set.needs_webhook() && set.updates_unready_pods()) {
+        Some(set) => found.with_next(NextCommand::RollOut(BoundedText::new(&set.metadata.name))),
+        None => found
+            .with_stop_advice("delete one such pod at a time, each when the next command shows that it is safe to stop")
+            .with_next(NextCommand::Status),
+    }
 }
 
 /// A finding for each difference between the quorums that the agents report.
@@ -129,7 +159,7 @@ mod tests {
             snapshot.node.pod = BoundedText::new(pod);
             snapshots.push(snapshot);
         }
-        let found = check_pods(&pending, &Vec::from_iter(&snapshots), at(60));
+        let found = check_pods(&pending, &[], &Vec::from_iter(&snapshots), at(60));
         let got: Vec<_> = found.iter().map(|one| (one.severity, one.reason.as_str(), one.subject.as_str())).collect();
         assert_eq!(got, want);
     }
@@ -138,7 +168,7 @@ mod tests {
     fn new_pod_may_still_be_starting() {
         let mut pod = pending_pod("events-0");
         pod.metadata.creation_timestamp = Some("2027-01-15T08:00:00Z".parse::<jiff::Timestamp>().unwrap().into());
-        assert_eq!([299, 300].map(|age| not_ready(&pod, &[], at(age)).unwrap().evidence.len()), [1, 0]);
+        assert_eq!([299, 300].map(|age| not_ready(&pod, &[], &[], at(age)).unwrap().evidence.len()), [1, 0]);
     }
 
     #[test]

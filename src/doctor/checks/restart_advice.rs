@@ -7,14 +7,11 @@ use std::time::SystemTime;
 
 use crate::base::Reason;
 use crate::base::reporting::BoundedText;
-use crate::diagnosis::{DoctorArea, DoctorFinding, DoctorSeverity, FaultStage, NextCommand};
+use crate::diagnosis::{DoctorArea, DoctorFinding, DoctorSeverity, FaultStage, NextCommand, StopAdvice};
 use crate::health::{CertificateSnapshot, START_REFUSALS, Snapshot};
 
 pub(crate) const FROZEN_REMEDY: &str =
     "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
-
-/// The command follows.
-pub(crate) const MOVE_REMEDY: &str = "its peers reach each other; to stop it although its agent refuses";
 
 /// The reasons whose messages ask for a restart.
 const RESTART_REASONS: [Reason; 9] = [
@@ -63,7 +60,6 @@ pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&S
         let obstacle = if has_failed { "the certificate source fails" } else { "a new pod could not start" };
         for finding in findings.iter_mut().filter(|finding| advises_restart(finding) || offers_stop(finding)) {
             warn_against_restart(finding, obstacle);
-            finding.evidence.retain(|line| line.as_str() != FROZEN_REMEDY && !line.as_str().starts_with(MOVE_REMEDY));
             finding.next = Some(NextCommand::Status);
         }
         return;
@@ -110,10 +106,12 @@ pub(crate) fn has_failing_source(snapshot: &Snapshot, now: SystemTime) -> bool {
 
 /// The plugin's doctor withdraws advice again after its later checks. The first warning stays.
 fn warn_against_restart(finding: &mut DoctorFinding, obstacle: &str) {
-    let warning = "do not restart this pod while";
-    if !finding.cause.as_str().starts_with(warning) {
-        finding.cause = BoundedText::new(format_args!("{warning} {obstacle}: {}", finding.cause));
+    match std::mem::replace(&mut finding.stop_advice, StopAdvice::Withdrawn) {
+        StopAdvice::Withdrawn => return,
+        StopAdvice::Evidence(advice) => finding.evidence.retain(|line| *line != advice),
+        StopAdvice::Unstated => {}
     }
+    finding.cause = BoundedText::new(format_args!("do not restart this pod while {obstacle}: {}", finding.cause));
 }
 
 /// The pod of a finding, if that finding shows that the cluster cannot count on its node.
@@ -146,7 +144,8 @@ fn advises_restart(finding: &DoctorFinding) -> bool {
 
 /// Whether the finding shows how to stop its own sick pod.
 fn offers_stop(finding: &DoctorFinding) -> bool {
-    finding.next == Some(NextCommand::PlanRestart) || finding.reason == Reason::NodeCutOff
+    let has_command = matches!(finding.next, Some(NextCommand::PlanRestart | NextCommand::RollOut(_)));
+    has_command || matches!(finding.stop_advice, StopAdvice::Evidence(_)) || finding.reason == Reason::NodeCutOff
 }
 
 #[cfg(test)]
@@ -187,7 +186,7 @@ mod tests {
     /// No renewal has failed yet.
     #[test]
     fn frozen_node_gets_no_restart_while_the_signer_is_down() {
-        let frozen = kafka("demo-0").critical(Reason::BrokerFrozen, "it hangs").with_evidence(FROZEN_REMEDY);
+        let frozen = kafka("demo-0").critical(Reason::BrokerFrozen, "it hangs").with_stop_advice(FROZEN_REMEDY);
         let signer = CheckedObject::new(DoctorArea::Installation, "signer").critical(Reason::ReplicasUnavailable, "");
         let mut findings = [frozen.with_next(NextCommand::PlanRestart), signer];
         withdraw_harmful_restarts(&mut findings, &[], at(60));

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::kubernetes::{quantity_bytes, text};
 use crate::manifest::KafkaContainer;
+use crate::workloads::{heap_bytes, jvm_option};
 
 /// From kafka-server-start.sh.
 const DEFAULT_OPTIONS: &str = "-Xmx1G";
@@ -14,11 +15,9 @@ pub(crate) fn warning(kafka: &KafkaContainer<'_>) -> Option<String> {
         None if kafka.list("envFrom").is_empty() => DEFAULT_OPTIONS,
         None => return None,
     };
-    let heap = options.split_whitespace().rev().find_map(|option| option.strip_prefix("-Xmx"))?;
+    let heap = jvm_option(options, "-Xmx")?;
     let limit = kafka.container.pointer("/resources/limits/memory").and_then(Value::as_str)?;
-    // The units of the JVM are binary, in either case.
-    let heap_bytes = quantity_bytes(&format!("{}i", heap.to_uppercase()))?;
-    (heap_bytes >= quantity_bytes(limit)?).then(|| {
+    (heap_bytes(heap)? >= quantity_bytes(limit)?).then(|| {
         let problem = format!("container {} has -Xmx{heap} and a memory limit of {limit}", kafka.name);
         format!(
             "{problem}, so it is killed when the heap fills; want a heap of at most half the limit in KAFKA_HEAP_OPTS"

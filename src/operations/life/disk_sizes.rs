@@ -23,6 +23,8 @@ pub(crate) enum ClaimGrowth {
     AwaitsVolume(Option<BoundedText>),
     /// The driver has rejected this size for good, with this error.
     Infeasible(BoundedText),
+    /// The volume has grown and its file system cannot, so a smaller size no longer helps.
+    FileSystemInfeasible(BoundedText),
     /// The kubelet enlarges the file system while a pod uses it. With some drivers it does so only when the pod starts.
     AwaitsFileSystem,
     Complete,
@@ -58,6 +60,8 @@ impl DiskSize {
             ClaimGrowth::Complete
         } else if !self.equals(requested_storage(claim)) {
             ClaimGrowth::NotRequested
+        } else if is_infeasible && stage == "NodeResizeInfeasible" {
+            ClaimGrowth::FileSystemInfeasible(error.unwrap_or_else(|| BoundedText::new(stage)))
         } else if is_infeasible {
             ClaimGrowth::Infeasible(error.unwrap_or_else(|| BoundedText::new(stage)))
         } else if has_grown && error.is_none() {

@@ -199,6 +199,11 @@ impl Enlargement<'_> {
                               remove this one (docs/scaling.md)";
                 return Err(self.refusal(name, error.as_str(), advice));
             }
+            if let ClaimGrowth::FileSystemInfeasible(error) = &growth {
+                let advice = "the volume has grown, but its file system cannot; repair that with the tools of the storage, or add a \
+                              pool with larger disks, and remove this one (docs/scaling.md)";
+                return Err(self.refusal(name, error.as_str(), advice));
+            }
             if growth != ClaimGrowth::NotRequested {
                 continue;
             }
@@ -262,7 +267,9 @@ impl Enlargement<'_> {
                         format!("{state}; if its file system does not grow within minutes, run `{restart}`").into()
                     );
                 }
-                ClaimGrowth::AwaitsVolume(Some(error)) | ClaimGrowth::Infeasible(error) => {
+                ClaimGrowth::AwaitsVolume(Some(error))
+                | ClaimGrowth::Infeasible(error)
+                | ClaimGrowth::FileSystemInfeasible(error) => {
                     return Err(format!("{state}: {error}").into());
                 }
                 ClaimGrowth::AwaitsVolume(None) | ClaimGrowth::NotRequested => {

@@ -78,8 +78,8 @@ pub(crate) async fn check_outage(
         }
         Err(error) => return report.add_unchecked(format_args!("the partitions: {}", error_chain(&error))),
     };
-    let lines =
-        outage.lines(|id| pods.get(&id).map_or_else(|| format!("broker {id}"), |pod| with_machine(pod, report)));
+    let lines = outage
+        .lines(|id| pods.get(&id).map_or_else(|| format!("broker {id}"), |pod| with_machine(pod, session, report)));
     if lines.is_empty() && !report.is_healthy() {
         report.add_unchecked(
             "whether clients can write: Kafka lists enough replicas in sync, but doctor sends no records",
@@ -107,10 +107,12 @@ fn why_progress_is_unknown(snapshot: &Snapshot, pods: &BTreeMap<NodeId, String>)
 }
 
 /// The name of a pod, with its machine if that is down.
-fn with_machine(pod: &str, report: &DoctorReport) -> String {
-    let of_machine =
-        report.all.iter().find(|finding| finding.reason == Reason::MachineNotReady && finding.pod() == Some(pod));
-    of_machine.map_or(pod, |finding| finding.subject.as_str()).replace(": machine ", " on the machine ")
+fn with_machine(name: &str, session: &ClusterSession, report: &DoctorReport) -> String {
+    let is_down = report.all.iter().any(|one| one.reason == Reason::MachineNotReady && one.pod() == Some(name));
+    match session.pods.iter().find(|pod| is_down && pod.name() == name) {
+        Some(pod) => format!("{name} on the machine {}", pod.machine()),
+        None => name.to_owned(),
+    }
 }
 
 #[cfg(test)]

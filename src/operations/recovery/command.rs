@@ -74,7 +74,7 @@ pub(crate) fn run(
             return Ok("\nNothing has been changed. To proceed, add --confirm.\n".to_owned().into());
         }
         has_begun = true;
-        recover(&mut pods, &settings, args.timeout, &progress).await?;
+        recover(&mut pods, &settings, &progress).await?;
         has_begun = false;
         check_health(&session, pods.cluster.agent.orders_port, &progress, doctor).await
     });
@@ -145,34 +145,28 @@ async fn plan(
 async fn recover(
     pods: &mut RecoveryPods<'_>,
     settings: &RecoverySettings,
-    timeout: Duration,
     progress: &CommandProgress,
 ) -> Result<(), CommandError> {
     let begun = Instant::now();
-    let mut deadline = begun + timeout;
     let mut steps = Vec::new();
     let mut last_wait = String::new();
     progress.print("");
     loop {
-        let state = driver::advance(pods, settings).await?;
-        let elapsed = span(begun.elapsed());
-        let message = match state {
-            RecoveryProgress::Complete => return Ok(()),
-            RecoveryProgress::Advanced(step) if !steps.contains(&step) => {
-                progress.print(&format!("{elapsed:>4}  {step}"));
-                deadline = Instant::now() + timeout;
-                steps.push(step);
-                continue;
+        let next_step = async {
+            loop {
+                let message = match driver::advance(pods, settings).await? {
+                    RecoveryProgress::Complete => return Ok(None),
+                    RecoveryProgress::Advanced(step) if !steps.contains(&step) => return Ok(Some(step)),
+                    // A step that has to be repeated is no progress.
+                    RecoveryProgress::Advanced(message) | RecoveryProgress::Waiting(message) => message,
+                };
+                progress.show_wait(&span(begun.elapsed()), message, &mut last_wait);
+                sleep(POLL_INTERVAL).await;
             }
-            // A step that has to be repeated is no progress.
-            RecoveryProgress::Advanced(message) | RecoveryProgress::Waiting(message) => message,
         };
-        if Instant::now() >= deadline {
-            let message = format!("timeout after {}: {message}", span(timeout));
-            return Err(CommandError::new(Exit::Retryable, Reason::RecoveryTimedOut, message));
-        }
-        progress.show_wait(&elapsed, message, &mut last_wait);
-        sleep(POLL_INTERVAL).await;
+        let Some(step) = progress.limit("the next step", next_step).await? else { return Ok(()) };
+        progress.print(&format!("{:>4}  {step}", span(begun.elapsed())));
+        steps.push(step);
     }
 }
 
@@ -184,7 +178,7 @@ async fn check_health(
     doctor: impl AsyncFn(ClusterSession, u16) -> CommandOutput,
 ) -> Result<CommandOutput, CommandError> {
     progress.print("The quorum is recovered. Checking the cluster.\n");
-    let deadline = Instant::now() + HEALTH_TIMEOUT;
+    let deadline = Instant::now() + HEALTH_TIMEOUT.min(progress.timeout);
     loop {
         let pods = session.list_pods().await.map_err(|error| progress.api_failure(&error))?;
         let output = doctor(ClusterSession { pods, ..session.clone() }, orders_port).await;

@@ -5,8 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use crate::base::reporting::BoundedText;
 use crate::base::{Reason, error_chain};
-use crate::diagnosis::DoctorFinding;
+use crate::diagnosis::{DoctorFinding, NextCommand};
 use crate::health::Snapshot;
 use crate::kubernetes::INIT_CONTAINER;
 use crate::operations::recovery::driver::RecoveryCluster;
@@ -40,5 +41,15 @@ pub(crate) async fn lost_quorum_finding(
     let mut finding = lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes);
     // Without the mark, "start them" is not the first step. The refusals of `init` have the safe order.
     finding.take_if(|one| one.reason == Reason::RecoveryMajorityIntact && pods.cluster.lacks_formed_mark());
+
+    // The disks of these pods are intact until something else shows.
+    let is_unscheduled = |name: &String| session.pods.iter().any(|pod| pod.name() == name && pod.machine().is_empty());
+    let unread = Vec::from_iter(nodes.iter().filter(|node| node.report.is_err()).map(|node| &node.pod));
+    if let Some(finding) = finding.as_mut().filter(|one| one.reason == Reason::RecoveryCopyUnreadable)
+        && let Some(first) = unread.first().filter(|_| unread.iter().copied().all(is_unscheduled))
+    {
+        finding.pod = Some(BoundedText::new(first));
+        finding.next = Some(NextCommand::Describe);
+    }
     Ok(finding)
 }

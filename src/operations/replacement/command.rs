@@ -57,8 +57,8 @@ struct Replacement<'a> {
 /// The result of one step of the command.
 enum StepOutcome {
     Deleted(String),
-    /// With what it waits for, and the reason of the error after a timeout.
-    Waiting(String, Reason),
+    /// With what it waits for.
+    Waiting(String),
     Complete,
 }
 
@@ -123,50 +123,61 @@ impl Replacement<'_> {
     async fn execute(&self, first: ReplacementObservation) -> Result<(), CommandError> {
         let goal = plan_text::describe_goal(first.node.roles);
         let begun = Instant::now();
-        let mut deadline = begun + self.args.timeout;
-        let mut last_wait = String::new();
-        let mut observed = Ok(first);
-        loop {
-            let outcome = match async { self.execute_step(&observed?).await }.await {
-                Err(error) if error.exit() == Exit::Retryable => StepOutcome::Waiting(error.message(), error.reason()),
-                outcome => outcome?,
-            };
-            let elapsed = span(begun.elapsed());
-            match outcome {
-                StepOutcome::Complete => {
-                    self.progress.print(&format!("{elapsed:>4}  {} {goal}", self.args.pod));
-                    return Ok(());
-                }
-                StepOutcome::Deleted(object) => {
-                    self.progress.print(&format!("{elapsed:>4}  deleted {object}"));
-                    deadline = Instant::now() + self.args.timeout;
-                }
-                StepOutcome::Waiting(cause, reason) => {
-                    if Instant::now() >= deadline {
-                        let message = format!("timeout after {}: {cause}", span(self.args.timeout));
-                        return Err(CommandError::new(Exit::Retryable, reason, message));
-                    }
-                    // The cause may have text from an agent.
-                    self.progress.show_wait(&elapsed, BoundedText::new(cause).to_string(), &mut last_wait);
-                    sleep(POLL_INTERVAL).await;
-                }
-            }
-            observed = self.pod.observe().await;
+        let mut first = Some(first);
+        while let Some(object) = self.wait_for_step(first.take(), begun).await? {
+            self.progress.print(&format!("{:>4}  deleted {object}", span(begun.elapsed())));
         }
+        self.progress.print(&format!("{:>4}  {} {goal}", span(begun.elapsed()), self.args.pod));
+        Ok(())
+    }
+
+    /// Returns the next object that is deleted; `None` if the replacement is complete.
+    async fn wait_for_step(
+        &self,
+        mut first: Option<ReplacementObservation>,
+        begun: Instant,
+    ) -> Result<Option<String>, CommandError> {
+        let mut last_wait = String::new();
+        let mut reason = Reason::ReplacementTimedOut;
+        let step = async {
+            loop {
+                let outcome = match first.take() {
+                    Some(observed) => self.execute_step(&observed).await,
+                    None => async { self.execute_step(&self.pod.observe().await?).await }.await,
+                };
+                let cause;
+                (cause, reason) = match outcome {
+                    Ok(StepOutcome::Complete) => return Ok(None),
+                    Ok(StepOutcome::Deleted(object)) => return Ok(Some(object)),
+                    Ok(StepOutcome::Waiting(cause)) => (cause, Reason::ReplacementTimedOut),
+                    Err(error) if error.exit() == Exit::Retryable => (error.message(), error.reason()),
+                    Err(error) => return Err(error),
+                };
+                // The cause may have text from an agent.
+                self.progress.show_wait(&span(begun.elapsed()), BoundedText::new(cause).to_string(), &mut last_wait);
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let result = self.progress.limit("observing", step).await;
+        // After a timeout, the last refusal has the more specific reason.
+        result.map_err(|error| match error.reason() {
+            Reason::ReplacementTimedOut => CommandError::new(error.exit(), reason, error.message()),
+            _ => error,
+        })
     }
 
     async fn execute_step(&self, observed: &ReplacementObservation) -> Result<StepOutcome, CommandError> {
         let step = steps::next_step(&self.plan, observed)?;
         let (object, is_deleted) = match step {
             ReplacementStep::Complete => return Ok(StepOutcome::Complete),
-            ReplacementStep::Wait(cause) => return Ok(StepOutcome::Waiting(cause, Reason::ReplacementTimedOut)),
+            ReplacementStep::Wait(cause) => return Ok(StepOutcome::Waiting(cause)),
             ReplacementStep::DeleteClaim(disk) => (format!("claim {}", disk.name), self.pod.delete_claim(&disk).await?),
             ReplacementStep::DeletePod(pod) => (format!("pod {}", self.args.pod), self.pod.delete_pod(&pod).await?),
         };
         if is_deleted {
             return Ok(StepOutcome::Deleted(object));
         }
-        Ok(StepOutcome::Waiting(format!("{object} has changed, and is checked again"), Reason::ReplacementTimedOut))
+        Ok(StepOutcome::Waiting(format!("{object} has changed, and is checked again")))
     }
 
     /// The command that executes this plan, or continues it.

@@ -5,11 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use indicatif::ProgressBar;
-
 use crate::agent_api::OrderKind;
 use crate::base::{Reason, error_chain};
-use crate::on_call::{MAX_CONCURRENT, SelectedAgent};
+use crate::on_call::{CommandWait, MAX_CONCURRENT, SelectedAgent};
 use crate::operations::access;
 use crate::operations::rotation::observer::ObservedRotation;
 use crate::operations::rotation::secrets::CaSecrets;
@@ -29,7 +27,7 @@ pub(crate) struct RotationActor<'a> {
     pub observed: &'a ObservedRotation,
 }
 
-/// As for `kubectl kraftlet renew`.
+/// As for `kubectl kraftlet renew`. The limit of the whole rotation may end an order earlier.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl RotationActor<'_> {
@@ -83,7 +81,7 @@ impl RotationActor<'_> {
         for (pod, actions) in nodes {
             actions.iter().for_each(|action| self.announce(action));
             let orders = actions.iter().filter_map(|action| action.node_order()).map(|(_, order)| order).collect();
-            tasks.push(order_node(self.session.orders_port(pod, self.orders_port), orders, self.progress.bar.clone()));
+            tasks.push(order_node(self.session.orders_port(pod, self.orders_port), orders, self.progress.wait.clone()));
         }
         let failures = program::run_concurrently(MAX_CONCURRENT, tasks).await.into_iter().filter_map(Result::err);
         let failures = Vec::from_iter(failures);
@@ -110,10 +108,10 @@ impl RotationActor<'_> {
     }
 }
 
-async fn order_node(agent: SelectedAgent, orders: Vec<OrderKind>, bar: ProgressBar) -> Result<(), CommandError> {
+async fn order_node(agent: SelectedAgent, orders: Vec<OrderKind>, wait: CommandWait) -> Result<(), CommandError> {
     for order in orders {
         let number = on_call::send(&agent, &order).await?;
-        on_call::wait_until_done(&agent, number, ORDER_TIMEOUT, &bar).await?;
+        on_call::wait_until_done(&agent, number, ORDER_TIMEOUT, &wait).await?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::reporting::BoundedText;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
-use crate::on_call::{parse_timeout, span};
+use crate::on_call::parse_timeout;
 use crate::operations::access::{NeededFiles, QuietPeriodArgs, RotationHold, UNKNOWN_CLIENTS};
 use crate::operations::rotation::actions::RotationActor;
 use crate::operations::rotation::observer::{ObservedRotation, RotationObserver};
@@ -95,15 +95,18 @@ const UNKNOWABLE: &str = "kraftlet cannot know which CAs a client without the si
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(), CommandError> {
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
         let operation = format!("cannot rotate the CA of {}", session.cluster);
-        let timeout = if args.dry_run { args.timeout.min(DRY_RUN_TIMEOUT) } else { args.timeout };
         let rotation = Rotation {
             session: &session,
             args,
             observer: RotationObserver::new(&session, args.orders.port, args.quiet.quiet_period).await?,
-            progress: CommandProgress::new(operation, timeout, Reason::CaRotationTimedOut),
+            progress: CommandProgress::new(operation, args.timeout, Reason::CaRotationTimedOut),
         };
-        rotation.change_input().await?;
-        if args.dry_run { rotation.print_plan().await } else { rotation.run().await }
+        let deadline = Instant::now() + args.timeout;
+        let work = async {
+            rotation.change_input().await?;
+            if args.dry_run { rotation.print_plan().await } else { rotation.run(deadline).await }
+        };
+        rotation.progress.limit("observing", work).await
     });
     result.map_err(|error| {
         if args.dry_run || error.exit() != Exit::Retryable {
@@ -134,7 +137,7 @@ impl Rotation<'_> {
             }
             Ok(secrets.set_input(&checked, name).await?)
         };
-        self.progress.retry_until("changing the Secret", change).await
+        self.retry("changing the Secret", change).await
     }
 
     async fn print_lost_names(&self, stored: &CaSecret, imported: &CaSecret) -> Result<(), StepError> {
@@ -150,7 +153,7 @@ impl Rotation<'_> {
         let observed = self.observe().await?;
         let secret = &observed.secret;
         if self.args.to.is_none() && secret.is_copy() && observed.observation.next.is_some() {
-            self.progress.retry_until("observing", async || self.print_lost_names(secret, secret).await).await?;
+            self.retry("observing", async || self.print_lost_names(secret, secret).await).await?;
         }
         Ok(observed)
     }
@@ -192,8 +195,8 @@ impl Rotation<'_> {
         Ok(())
     }
 
-    async fn run(&self) -> Result<(), CommandError> {
-        let deadline = Instant::now() + self.args.timeout;
+    /// The caller cancels it at the `deadline`.
+    async fn run(&self, deadline: Instant) -> Result<(), CommandError> {
         let mut stage = RotationStage::Idle;
         let mut printed_holds = Vec::new();
         let mut performed_at: BTreeMap<RotationAction, Instant> = BTreeMap::new();
@@ -241,28 +244,41 @@ impl Rotation<'_> {
             let is_due =
                 |action: &&RotationAction| performed_at.get(*action).is_none_or(|at| at.elapsed() > REPEAT_INTERVAL);
             let due = Vec::from_iter(step.actions.iter().filter(is_due).cloned());
-            let is_late = Instant::now() >= deadline;
-            if is_late || due.is_empty() && acted_at.elapsed() > SILENT_WAIT {
+            let may_be_last = Instant::now() + MAX_POLL_INTERVAL + SILENT_WAIT >= deadline;
+            if may_be_last || due.is_empty() && acted_at.elapsed() > SILENT_WAIT {
                 self.extend_first_stage(&step, &observed).await?;
                 self.print_new_holds(&step, &mut printed_holds);
             }
-            if is_late {
-                return Err(self.timeout_error(stage, &step.holds));
-            }
+            self.progress.wait.set_cause(describe_wait(stage, &step.holds));
             interval = (2 * interval).min(MAX_POLL_INTERVAL);
             if !due.is_empty() && self.actor(&observed).perform(&due).await? {
                 acted_at = Instant::now();
                 performed_at.extend(due.into_iter().map(|action| (action, acted_at)));
                 interval = FIRST_POLL_INTERVAL;
+                self.progress.wait.set_cause(describe_wait(stage, &step.holds));
             }
-            self.progress.bar.set_message(stage.to_string());
             sleep(interval).await;
             observed = self.observe().await?;
         }
     }
 
     async fn observe(&self) -> Result<ObservedRotation, CommandError> {
-        self.progress.retry_until("observing", async || self.observer.observe().await).await
+        self.retry("observing", async || self.observer.observe().await).await
+    }
+
+    /// In a dry run, a check that has not succeeded in a few attempts is an error.
+    async fn retry<T>(&self, state: &str, check: impl AsyncFn() -> Result<T, StepError>) -> Result<T, CommandError> {
+        let begun = Instant::now();
+        let attempt = async || {
+            let cause = match check().await {
+                result if !self.args.dry_run || begun.elapsed() < DRY_RUN_TIMEOUT => return result,
+                Err(StepError::NotYet(cause)) => format!("{state}: {cause}"),
+                Err(StepError::Api(error)) => return Err(StepError::Failed(self.progress.api_failure(&error))),
+                result => return result,
+            };
+            Err(StepError::Failed(CommandError::new(Exit::Retryable, Reason::CaRotationTimedOut, cause)))
+        };
+        self.progress.retry_within_step(state, attempt).await
     }
 
     fn locks_out_all(&self) -> bool {
@@ -478,14 +494,13 @@ impl Rotation<'_> {
             RotationStage::Idle | RotationStage::Trust | RotationStage::Issue | RotationStage::Remove => None,
         }
     }
+}
 
-    fn timeout_error(&self, stage: RotationStage, holds: &[RotationHold]) -> CommandError {
-        let mut names: Vec<&str> = holds.iter().map(|hold| hold.name.as_str()).collect();
-        names.dedup();
-        let waits = if names.is_empty() { String::new() } else { format!(": waits for {}", names.join(", ")) };
-        let message = format!("timeout after {}: {stage}{}", span(self.args.timeout), BoundedText::new(waits));
-        CommandError::new(Exit::Retryable, Reason::CaRotationTimedOut, message)
-    }
+fn describe_wait(stage: RotationStage, holds: &[RotationHold]) -> String {
+    let mut names: Vec<&str> = holds.iter().map(|hold| hold.name.as_str()).collect();
+    names.dedup();
+    let waits = if names.is_empty() { String::new() } else { format!(": waits for {}", names.join(", ")) };
+    format!("{stage}{}", BoundedText::new(waits))
 }
 
 fn not_started_error() -> CommandError {

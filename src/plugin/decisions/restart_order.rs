@@ -1,6 +1,7 @@
 //! Decides which pod restarts next, and whether the previous one is ready again.
 //!
-//! Brokers restart first, then the controllers, and the leader last. So the quorum keeps its leader while the
+//! Pods whose Kafka does not run go first, all at once: the others cannot stop without them. Then brokers restart, then
+//! the controllers, and the leader last. So the quorum keeps its leader while the
 //! others restart, and there is one election in total instead of one for each controller. The leader may change
 //! meanwhile, so it is determined again before each restart.
 
@@ -33,6 +34,12 @@ pub(crate) fn next_pods(
     found: &[ObservedPod],
     is_parallel: bool,
 ) -> Result<Vec<ClusterPod>, String> {
+    let pods = found.iter().map(|one| &one.pod);
+    let down = Vec::from_iter(pods.filter(|pod| remaining.contains(pod.name()) && !pod.needs_stop_check()).cloned());
+    if !down.is_empty() {
+        return Ok(down);
+    }
+
     let mut reported = reported_snapshots(remaining, found)?;
     reported.sort_by_key(|(_, snapshot)| restart_position(snapshot));
     let mut next: Vec<(&ObservedPod, &Snapshot)> = Vec::new();

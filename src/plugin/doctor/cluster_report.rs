@@ -51,6 +51,7 @@ async fn observe(session: &ClusterSession) -> ObservedCluster<'_> {
 
     ObservedCluster {
         pods: &session.pods,
+        sets: &session.sets,
         outdated_pods,
         pod_warnings,
         faults,
@@ -98,6 +99,8 @@ async fn follow_up(
     report.append(&observed.of_dependencies);
     next_stop::check_next_stop(session, report).await;
     stateful_sets::check_leftovers(session, report).await;
+    stateful_sets::check_heaps(session, report).await;
+    events::check_evictions(session, report).await;
 
     let now = SystemTime::now();
     doctor::withdraw_harmful_restarts(&mut report.all, &snapshots, now);

@@ -14,11 +14,12 @@ use crate::plugin::doctor::dependencies::ClusterSettings;
 use crate::plugin::doctor::events;
 use crate::plugin::doctor::logs::LoggedFault;
 use crate::plugin::doctor::machines::Machines;
-use crate::workloads::ClusterPod;
+use crate::workloads::{ClusterPod, StatefulSet};
 
 /// An object that needs no other observation for its check is here as the result of that check.
 pub(super) struct ObservedCluster<'a> {
     pub pods: &'a [ClusterPod],
+    pub sets: &'a [StatefulSet],
     pub outdated_pods: Vec<&'a str>,
     pub pod_warnings: ApiResult<Vec<Value>>,
     pub faults: Vec<LoggedFault<'a>>,
@@ -59,7 +60,7 @@ impl ObservedCluster<'_> {
     }
 
     fn check_pods(&self, snapshots: &[&Snapshot], now: SystemTime, report: &mut DoctorReport) {
-        report.add_checks(2 * self.pods.len(), doctor::check_pods(self.pods, snapshots, now));
+        report.add_checks(2 * self.pods.len(), doctor::check_pods(self.pods, self.sets, snapshots, now));
         report.all.extend(self.pods.iter().filter_map(doctor::ipv6_disabled));
         match &self.pod_warnings {
             Ok(warnings) => doctor::quote_pod_warnings(&events::waiting_pods(self.pods), warnings, &mut report.all),

@@ -44,6 +44,21 @@ pub(super) async fn check_leftovers(session: &ClusterSession, report: &mut Docto
     report.all.extend(claims.iter().filter_map(doctor::claim_not_grown));
 }
 
+pub(super) async fn check_heaps(session: &ClusterSession, report: &mut DoctorReport) {
+    for pod in &session.pods {
+        let set = match pod.metadata.controlling_owner().filter(|_| pod.was_resized_while_kafka_ran()) {
+            Some(owner) => {
+                async { session.api.find(&ApiResource::owner_path(session.api.namespace(), owner)?).await }.await
+            }
+            None => Ok(None::<Value>),
+        };
+        match set {
+            Ok(set) => report.all.extend(doctor::check_heap(pod, set.as_ref())),
+            Err(error) => report.add_unchecked(format_args!("the heap after a resize: {}", error_chain(&error))),
+        }
+    }
+}
+
 /// A pod that was created without kraftlet lacks the label of the cluster, so it only seems to be missing.
 async fn check_missing_pods(session: &ClusterSession, owner: &PodOwner, report: &mut DoctorReport) {
     let own = list_own_pods(session, owner).await.unwrap_or_else(|_| session.pods.clone());

@@ -7,8 +7,8 @@ use crate::agent::{CertificateOrder, OrderProgress};
 use crate::agent_api::OrderKind;
 use crate::base::Reason;
 use crate::certificates::{
-    AnchorFingerprints, LastRenewal, RefreshOrderState, RemovalOrderState, RenewalEvent, RenewalOrderState,
-    RenewalResult, RenewalState,
+    AnchorFingerprints, LastRenewal, RefreshOrderState, RemovalOrderState, RenewalError, RenewalEvent,
+    RenewalOrderState, RenewalResult, RenewalState, RenewalTask,
 };
 use crate::cluster::ReloadSetting;
 use crate::health::OrderState;
@@ -87,11 +87,23 @@ impl OpenOrders {
             RemovalOrderState::Running(remaining) => self.old_cas.extend(remaining),
             RemovalOrderState::None => self.end_anchor_removals(executor, state),
         }
+        for order in self.renewals.iter().chain(&self.trust_refreshes).chain(&self.anchor_removals) {
+            order.report_wait(&describe_wait(executor, state));
+        }
+    }
+
+    pub(crate) fn fail_anchor_removals(&mut self, error: &RenewalError) {
+        self.old_cas.clear();
+        self.anchor_removals.drain(..).for_each(|one| one.report(OrderState::Failed, error.reason, &error.message));
     }
 
     fn end_trust_refreshes(&mut self, state: &RenewalState) {
         let (order_state, reason, message) = match &state.refresh_order {
-            RefreshOrderState::None | RefreshOrderState::Given | RefreshOrderState::Planned => return,
+            RefreshOrderState::None
+            | RefreshOrderState::Given
+            | RefreshOrderState::Running
+            | RefreshOrderState::Fetched
+            | RefreshOrderState::Planned => return,
             RefreshOrderState::Finished(Ok(())) => {
                 (OrderState::Done, Reason::TrustAnchorsCurrent, "Kafka trusts the present CAs of the source")
             }
@@ -131,4 +143,19 @@ impl OpenOrders {
         self.old_cas.clear();
         self.anchor_removals.drain(..).for_each(|one| one.report(order_state, reason, message));
     }
+}
+
+/// What keeps the orders of this certificate from ending.
+fn describe_wait(executor: &RenewalExecutor, state: &RenewalState) -> String {
+    let snapshot = executor.context.publisher.latest();
+    let own = snapshot.certificates.iter().filter(|one| one.name.as_str() == executor.name());
+    let peers = Vec::from_iter(own.flat_map(|one| &one.trust.waits_for).map(|peer| peer.as_str()));
+    let awaited = match (state.running().map(|(_, task)| task), state.open_error()) {
+        (Some(RenewalTask::Reload(_) | RenewalTask::Verify(_)), _) => "Kafka to load the stores",
+        (Some(RenewalTask::CheckPeers), _) => "the other nodes",
+        (None, _) if !peers.is_empty() => &peers.join(", "),
+        (None, Some(error)) => &format!("the next attempt: {}", error.message),
+        _ => &executor.stores.profile().source,
+    };
+    format!("certificate {} waits for {awaited}", executor.name())
 }

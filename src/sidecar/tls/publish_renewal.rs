@@ -124,8 +124,8 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
         Some(RenewalTask::Reload(_)) => RenewalPhase::Reloading,
         Some(RenewalTask::Verify(_)) => RenewalPhase::Verifying,
         Some(RenewalTask::RollBack(_)) => RenewalPhase::RollingBack,
-        None if state.has_settled_leaf() => RenewalPhase::Serving,
-        None => RenewalPhase::Waiting,
+        Some(RenewalTask::RefreshTrust) | None if state.has_settled_leaf() => RenewalPhase::Serving,
+        Some(RenewalTask::RefreshTrust) | None => RenewalPhase::Waiting,
     }
 }
 

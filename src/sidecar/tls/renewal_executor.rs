@@ -72,6 +72,7 @@ impl RenewalExecutor {
     pub(crate) async fn execute(&self, work: RenewalTask, state: RenewalState) -> TaskOutput {
         let result = match work {
             RenewalTask::Fetch => self.fetch().await,
+            RenewalTask::RefreshTrust => self.refresh_trust().await,
             RenewalTask::Preflight => self.preflight(),
             RenewalTask::CheckPeers => {
                 return self.check_peers().await.unwrap_or_else(|error| TaskResult::Failed(error).into());
@@ -102,7 +103,7 @@ impl RenewalExecutor {
     }
 
     async fn fetch(&self) -> Result<TaskResult, RenewalError> {
-        let bundle = read_source(self.stores.fetch_task()?).await?;
+        let bundle = self.stores.fetch_task()?.await?;
         let installed = if self.stores.profile().is_managed {
             self.stores.installed()
         } else {
@@ -114,6 +115,11 @@ impl RenewalExecutor {
         let leaf = renewal_leaf(bundle.leaf());
         self.fetched.replace(Some(bundle));
         Ok(TaskResult::Fetched { leaf, content })
+    }
+
+    async fn refresh_trust(&self) -> Result<TaskResult, RenewalError> {
+        self.stores.refresh_anchors_task()?.await?;
+        Ok(TaskResult::TrustRefreshed)
     }
 
     /// The fetched bundle with the trust anchors that will be installed.
@@ -156,15 +162,6 @@ impl RenewalExecutor {
         self.in_use.replace(Some(new));
         Ok(TaskResult::Installed)
     }
-}
-
-/// Runs a task on a blocking thread: a source may wait for a lock or for a response, and generating an RSA key takes
-/// seconds.
-pub(crate) async fn read_source<T: Send + 'static>(
-    task: impl FnOnce() -> Result<T, RenewalError> + Send + 'static,
-) -> Result<T, RenewalError> {
-    let message = "the task that reads the source ended unexpectedly";
-    tokio::task::spawn_blocking(task).await.map_err(|_| RenewalError::new(Reason::FetchFailed, message))?
 }
 
 pub(crate) fn renewal_leaf(leaf: &Certificate) -> LeafIdentity {

@@ -64,7 +64,9 @@ struct RenewalLoop<'a> {
     orders: mpsc::Receiver<CertificateOrder>,
     open_orders: OpenOrders,
     files: FileWatch,
-    trust: RotationPlanner,
+    trust: &'a RotationPlanner,
+    /// The next events of `trust`. No `Tick` cancels it, because a source may be slower than the ticks.
+    plan: Pin<Box<dyn Future<Output = Vec<RenewalEvent>> + 'a>>,
     revocation: RevocationWatch,
     peer_cas: PeerCaWatch,
     failures: RenewalErrorLog,
@@ -79,13 +81,19 @@ pub(crate) async fn run(
 ) {
     let executor = RenewalExecutor::new(context, stores);
     let heartbeat = executor.context.state.watchdog.watch_loop("renewal", HEARTBEAT_TIMEOUT, Instant::now());
-    let mut renewal = RenewalLoop::new(&executor, orders);
+    let trust = RotationPlanner::start();
+    let mut renewal = RenewalLoop::new(&executor, &trust, orders);
     let mut state = initial_state(&executor);
     let mut event = RenewalEvent::Tick;
+    renewal.start_plan(state.clone());
     loop {
         heartbeat.record(Instant::now());
+        let is_tick = event == RenewalEvent::Tick;
         let (next_state, action) = renewal.step_and_publish(state, event, world.now());
         state = next_state;
+        if !is_tick {
+            renewal.start_plan(state.clone());
+        }
 
         let longest_wait = renewal.start(action, &state, &world);
         event = renewal.next_event(&state, longest_wait).await;
@@ -93,7 +101,11 @@ pub(crate) async fn run(
 }
 
 impl<'a> RenewalLoop<'a> {
-    fn new(executor: &'a RenewalExecutor, orders: mpsc::Receiver<CertificateOrder>) -> Self {
+    fn new(
+        executor: &'a RenewalExecutor,
+        trust: &'a RotationPlanner,
+        orders: mpsc::Receiver<CertificateOrder>,
+    ) -> Self {
         let policy = policy(executor);
         // Stores that others write may have changed while no agent was running.
         let first_event = (policy.issuance == LeafIssuance::External).then_some(RenewalEvent::SourceChanged);
@@ -105,11 +117,17 @@ impl<'a> RenewalLoop<'a> {
             orders,
             open_orders: OpenOrders::default(),
             files: FileWatch::new(executor.stores.source_files()),
-            trust: RotationPlanner::start(),
+            trust,
+            plan: Box::pin(pending()),
             revocation: RevocationWatch::new(&executor.context.state),
             peer_cas: PeerCaWatch::new(executor.context.state.doubtful_certificates.subscribe()),
             failures: RenewalErrorLog::default(),
         }
+    }
+
+    fn start_plan(&mut self, state: RenewalState) {
+        let (trust, executor) = (self.trust, self.executor);
+        self.plan = Box::pin(async move { trust.next_events(executor, &state).await });
     }
 
     fn step_and_publish(
@@ -130,6 +148,9 @@ impl<'a> RenewalLoop<'a> {
 
         let just_ended = if state.last_renewal == earlier_renewal { None } else { state.last_renewal.as_ref() };
         publish_renewal::publish(self.executor, &self.policy, &state, just_ended, &mut self.failures);
+        if let RenewalEvent::PlannedForOrder(Err(error)) = &event {
+            self.open_orders.fail_anchor_removals(error);
+        }
         self.open_orders.report_progress(self.executor, &state, just_ended);
         (state, action)
     }
@@ -170,13 +191,13 @@ impl<'a> RenewalLoop<'a> {
             }
             () = self.revocation.wait_until_revoked(state.installed) => vec![RenewalEvent::Ordered],
             () = self.peer_cas.wait_until_due(self.executor.name()) => vec![RenewalEvent::PeerHasOtherCa],
-            events = self.trust.next_events(self.executor, state) => events,
+            events = &mut self.plan => events,
         }
     }
 
     fn after_task(&mut self, number: u64, output: TaskOutput) -> Vec<RenewalEvent> {
         self.task = Box::pin(pending());
-        if output.result == TaskResult::Verified {
+        if matches!(output.result, TaskResult::Verified | TaskResult::TrustRefreshed) {
             self.trust.plan_now();
         }
         let mut events = Vec::from_iter(output.truststore.map(RenewalEvent::TruststorePlanned));

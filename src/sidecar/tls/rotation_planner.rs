@@ -3,16 +3,17 @@
 //!
 //! This file does I/O.
 
+use std::cell::Cell;
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::agent::{SidecarContext, agent_tls_client, peer_agent};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::certificates::{
     AnchorFingerprints, CaRotationObservation, CaRotationPeer, CaRotationStep, CertificateBundle, PeerTrustReport,
-    PlannedTruststore, RefreshOrderState, RemovalOrderState, RenewalError, RenewalEvent, RenewalState,
+    PlannedTruststore, RefreshOrderState, RemovalOrderState, RenewalError, RenewalEvent, RenewalState, RenewalTask,
 };
 use crate::cluster::{Cluster, ClusterNode, host_port};
 use crate::health::PeerCertificate;
@@ -21,7 +22,7 @@ use crate::node::peer_tls_client;
 use crate::pki::{Certificate, TlsClient};
 use crate::program::run_concurrently;
 use crate::reload::PeerProbe;
-use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput, read_source};
+use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput};
 use crate::{agent_api, certificates, reload};
 
 /// How often peers are observed while a CA rotation is in progress.
@@ -38,9 +39,9 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 const LEAF_REQUEST_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 pub(crate) struct RotationPlanner {
-    next_at: Instant,
+    next_at: Cell<Instant>,
     /// The earliest time for the next request to replace the leaf.
-    leaf_request_at: Instant,
+    leaf_request_at: Cell<Instant>,
 }
 
 /// What a step is planned from.
@@ -51,19 +52,19 @@ struct ObservedStores {
 
 impl RotationPlanner {
     pub(crate) fn start() -> Self {
-        Self { next_at: Instant::now(), leaf_request_at: Instant::now() }
+        Self { next_at: Instant::now().into(), leaf_request_at: Instant::now().into() }
     }
 
     /// Plans at once, because the source or the installed stores have changed.
-    pub(crate) fn plan_now(&mut self) {
-        self.next_at = Instant::now();
+    pub(crate) fn plan_now(&self) {
+        self.next_at.set(Instant::now());
     }
 
-    /// Waits until a plan has events for the state machine. The loop cancels this at every other event, so `state` is
-    /// always the current one.
-    pub(crate) async fn next_events(&mut self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
+    /// Waits until a plan has events for the state machine. The loop cancels this at every other event but a `Tick`,
+    /// which changes nothing that a plan reads from `state`.
+    pub(crate) async fn next_events(&self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
         loop {
-            sleep_until(self.next_at).await;
+            sleep_until(self.next_at.get()).await;
             let events = self.plan(executor, state).await;
             if !events.is_empty() {
                 return events;
@@ -71,12 +72,10 @@ impl RotationPlanner {
         }
     }
 
-    async fn plan(&mut self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
-        let must_refresh = state.refresh_order == RefreshOrderState::Given;
-        let observed = if must_refresh { executor.refresh_stores().await } else { executor.observe_stores().await };
-
+    async fn plan(&self, executor: &RenewalExecutor, state: &RenewalState) -> Vec<RenewalEvent> {
+        let has_removal = state.removal_order != RemovalOrderState::None;
         let mut events = Vec::new();
-        let step = match observed {
+        let step = match executor.observe_stores().await {
             Ok(Some(stores)) => {
                 let old_cas = certificates::old_cas(stores.installed.anchors(), &stores.source);
                 if state.removal_order == RemovalOrderState::Given {
@@ -95,29 +94,32 @@ impl RotationPlanner {
                 events.extend(changed.map(RenewalEvent::TruststorePlanned));
                 step
             }
+            Ok(None) if has_removal => {
+                Err(RenewalError::new(Reason::StoreMissing, "the installed CAs, or those of the source, are unknown"))
+            }
             Ok(None) => Ok(CaRotationStep::Settled),
             Err(error) => Err(error),
         };
 
         events.extend(self.schedule(&executor.context, step.as_ref().ok()));
-        if must_refresh {
-            events.push(RenewalEvent::Refreshed(step.map(|_| ())));
+        if state.refresh_order == RefreshOrderState::Fetched || has_removal && step.is_err() {
+            events.push(RenewalEvent::PlannedForOrder(step.map(|_| ())));
         }
         events
     }
 
     /// Sets the time of the next plan, and returns the event that starts the `step`.
-    fn schedule(&mut self, context: &SidecarContext, step: Option<&CaRotationStep>) -> Option<RenewalEvent> {
-        self.next_at = Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(context));
+    fn schedule(&self, context: &SidecarContext, step: Option<&CaRotationStep>) -> Option<RenewalEvent> {
+        self.next_at.set(Instant::now() + ACTIVE_INTERVAL.max(min_observe_interval(context)));
         // An error of the source is reported by the fetch.
         match step? {
             CaRotationStep::InstallTrust(_) | CaRotationStep::RemoveAnchors(_) => Some(RenewalEvent::TruststoreDue),
-            CaRotationStep::FetchLeaf if self.leaf_request_at <= Instant::now() => {
-                self.leaf_request_at = Instant::now() + LEAF_REQUEST_INTERVAL;
+            CaRotationStep::FetchLeaf if self.leaf_request_at.get() <= Instant::now() => {
+                self.leaf_request_at.set(Instant::now() + LEAF_REQUEST_INTERVAL);
                 Some(RenewalEvent::SourceChanged)
             }
             CaRotationStep::Settled => {
-                self.next_at = Instant::now() + IDLE_INTERVAL;
+                self.next_at.set(Instant::now() + IDLE_INTERVAL);
                 None
             }
             CaRotationStep::FetchLeaf | CaRotationStep::InstallLeaf | CaRotationStep::Wait(_) => None,
@@ -141,16 +143,11 @@ impl RenewalExecutor {
         Ok(TaskOutput { result: step.task_result(), truststore: Some(stores.truststore_after(&step)) })
     }
 
-    /// Like [`Self::observe_stores`], but without cached trust anchors.
-    async fn refresh_stores(&self) -> Result<Option<ObservedStores>, RenewalError> {
-        read_source(self.stores.refresh_anchors_task()?).await?;
-        self.observe_stores().await
-    }
-
     /// `None` if nothing can be planned: the node is attached, or the source's anchors or the stores are unknown.
     async fn observe_stores(&self) -> Result<Option<ObservedStores>, RenewalError> {
-        let Some(task) = self.stores.fetch_anchors_task()? else { return Ok(None) };
-        let Some(source) = read_source(task).await? else { return Ok(None) };
+        let (time_limit, _) = RenewalTask::Fetch.timeout();
+        let response = timeout(time_limit, self.stores.fetch_anchors_task()?).await;
+        let Some(source) = response.map_err(|_| RenewalError::timed_out(RenewalTask::Fetch))?? else { return Ok(None) };
         Ok(self.stores.installed().map(|installed| ObservedStores { installed, source }))
     }
 
@@ -332,7 +329,7 @@ fn presented_issuers(probes: &[PeerProbe], known: &CertificateBundle) -> Vec<Anc
 mod tests {
     use std::rc::Rc;
 
-    use tokio::time::{advance, timeout};
+    use tokio::time::advance;
 
     use super::*;
     use crate::agent::testing::{MemoryStores, lasting_ca, memory_stores};
@@ -343,7 +340,7 @@ mod tests {
     struct PlannerWithoutOrders(RotationPlanner);
 
     impl PlannerWithoutOrders {
-        async fn next_event(&mut self, executor: &RenewalExecutor) -> RenewalEvent {
+        async fn next_event(&self, executor: &RenewalExecutor) -> RenewalEvent {
             let [event] = self.0.next_events(executor, &RenewalState::default()).await.try_into().unwrap();
             event
         }
@@ -373,7 +370,7 @@ mod tests {
             stores.installed.replace(lasting_bundle(&old, &[&old, &new]));
             stores.source_anchors.replace(Some(vec![new.certificate.clone()]));
             let executor = executor(&stores);
-            let mut planner = PlannerWithoutOrders(RotationPlanner::start());
+            let planner = PlannerWithoutOrders(RotationPlanner::start());
             assert_eq!(planner.next_event(&executor).await, RenewalEvent::SourceChanged);
             assert!(timeout(Duration::from_secs(60), planner.next_event(&executor)).await.is_err());
             advance(LEAF_REQUEST_INTERVAL).await;

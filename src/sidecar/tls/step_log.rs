@@ -34,7 +34,8 @@ fn describe_event(event: &RenewalEvent) -> String {
         | TaskResult::PeersNotReady(error)
         | TaskResult::Broken(error)
         | TaskResult::Failed(error) => error.reason.with_message(&error.message),
-        TaskResult::Passed
+        TaskResult::TrustRefreshed
+        | TaskResult::Passed
         | TaskResult::PeersReady
         | TaskResult::TruststoreFirst
         | TaskResult::Installed

@@ -1,4 +1,4 @@
-//! Takes the orders `refresh-trust` and `forget-old-trust` through the real renewal loop.
+//! Takes the orders, above all `refresh-trust` and `forget-old-trust`, through the real renewal loop.
 //!
 //! The node has no peers, and verifies clients, so it keeps an old CA until it gets an order. The stores, the source and
 //! Kafka are stand-ins, and the clock is paused.
@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::agent::testing::{MemoryStores, lasting_ca, run_with_paused_clock};
+use crate::agent::testing::{FakeFetch, FakeResponse, MemoryStores, lasting_ca, run_with_paused_clock};
 use crate::agent::{CertificateOrder, CertificateStores, OrderProgress, SidecarContext, SnapshotPublisher, testing};
 use crate::agent_api::OrderKind;
 use crate::base::Reason;
@@ -24,7 +24,7 @@ use crate::certificates::{CertificateBundle, RenewalError, RenewalState, Renewal
 use crate::health::testing::full_snapshot;
 use crate::health::{CertificateSnapshot, OrderState, RenewalPhase, Snapshot};
 use crate::pki::Certificate;
-use crate::pki::testing::{leaf_params, now};
+use crate::pki::testing::{TestCertificate, days, leaf_params, now};
 use crate::reload::{NodeChannels, NodeProperties};
 use crate::sidecar::tls::renewal_executor::{RenewalExecutor, TaskOutput};
 use crate::sidecar::tls::renewal_loop;
@@ -48,6 +48,8 @@ struct SlowKafka {
 
 struct TestNode {
     cas: Vec<Certificate>,
+    /// Another leaf of the CA `own`.
+    next_leaf: CertificateBundle,
     kafka: Rc<SlowKafka>,
     agent: TestAgent,
 }
@@ -84,20 +86,15 @@ impl TestNode {
     /// A node that has verified its stores. Its truststore has the CAs `own`, which has issued its leaf, `a` and `b`.
     async fn start(source: &str) -> Self {
         let [own, a, b, c] = ["own", "a", "b", "c"].map(lasting_ca);
-        let leaf = own.sign(leaf_params("kafka-0", &["kafka-0.kafka"]));
+        let [installed, next_leaf] = [(); 2].map(|()| lasting_leaf(&own));
         let cas = Vec::from([own, a, b, c].map(|ca| ca.certificate));
         let stores = testing::listener_stores("SSL");
-        stores.installed.replace(CertificateBundle::new(
-            leaf.private_key(),
-            leaf.certificate,
-            vec![],
-            cas[..3].to_vec(),
-        ));
+        stores.installed.replace(installed.with_anchors(cas[..3].to_vec()));
         stores.source_anchors.replace(Some(named(&cas, source)));
 
         let (loaded, faults) = (RefCell::default(), RefCell::default());
         let kafka = Rc::new(SlowKafka { started_at: Instant::now(), stores, loaded, faults });
-        let mut node = Self { cas, agent: TestAgent::start(&kafka), kafka };
+        let mut node = Self { cas, next_leaf, agent: TestAgent::start(&kafka), kafka };
         node.wait_for_result(Reason::LeafVerified).await;
         node
     }
@@ -150,6 +147,14 @@ impl TestAgent {
     }
 }
 
+fn lasting_leaf(ca: &TestCertificate) -> CertificateBundle {
+    let mut params = leaf_params("kafka-0", &["kafka-0.kafka"]);
+    params.not_before = (now() - days(4000)).into();
+    params.not_after = (now() + days(9000)).into();
+    let leaf = ca.sign(params);
+    CertificateBundle::new(leaf.private_key(), leaf.certificate, vec![], [ca.certificate.clone()])
+}
+
 fn named(cas: &[Certificate], names: &str) -> Vec<Certificate> {
     cas.iter().filter(|ca| names.split(' ').any(|name| ca.subject() == format!("CN={name}"))).cloned().collect()
 }
@@ -169,6 +174,47 @@ fn forget() -> OrderKind {
 
 fn error(reason: Reason) -> RenewalError {
     RenewalError::new(reason, "simulated")
+}
+
+#[test]
+fn each_order_ends_with_its_cause_whatever_the_source_does() {
+    // Ticks come every 10 s.
+    let slow = FakeResponse::After(Duration::from_secs(19));
+    for (order, done, loaded) in [
+        (OrderKind::Renew { certificate: None }, Reason::LeafRenewed, "own a b"),
+        (refresh(), Reason::TrustAnchorsCurrent, "own a b c"),
+        (forget(), Reason::OldCaRemoved, "own b"),
+    ] {
+        for (response, failure) in [
+            (FakeResponse::Refusal, Some(Reason::SignerRequestRejected)),
+            (FakeResponse::Never, Some(Reason::FetchTimedOut)),
+            (slow, None),
+        ] {
+            println!("{order:?} with {response:?}");
+            run_with_paused_clock(async {
+                let mut node = TestNode::start("own b").await;
+                let stores = Rc::clone(&node.kafka.stores);
+                stores.fetches.borrow_mut().extend([(); 2].map(|()| FakeFetch::Succeeds(node.next_leaf.clone())));
+                stores.response.set(response);
+                node.set_uncached_source("own b c");
+                node.give(1, order.clone()).await;
+
+                let given_at = Instant::now();
+                if !matches!(response, FakeResponse::Refusal) {
+                    let wait = "certificate node waits for the signer";
+                    node.wait_until(|snapshot| snapshot.orders.iter().any(|one| one.message.as_str() == wait)).await;
+                }
+                let Some(failure) = failure else { return node.check_end(1, OrderState::Done, done, loaded).await };
+                node.check_end(1, OrderState::Failed, failure, "own a b").await;
+                // The clock is paused, so this does not depend on the machine.
+                assert!(given_at.elapsed() <= Duration::from_secs(31), "{:?}", given_at.elapsed());
+
+                stores.response.set(FakeResponse::AtOnce);
+                node.give(2, order.clone()).await;
+                node.check_end(2, OrderState::Done, done, loaded).await;
+            });
+        }
+    }
 }
 
 #[test]

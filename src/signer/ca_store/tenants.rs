@@ -211,7 +211,8 @@ impl CaStore {
     /// To be called before the Secret records the new namespace, after which nothing shows the restore.
     async fn report_restore(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
         self.publisher.publish_restore(owner, SystemTime::now()).await?;
-        let message = "the cluster was restored, and has only the revocations of its backup";
+        let message = "the namespace was created again, and the cluster keeps its former CA; if it had revoked \
+                       certificates, check that it still has these revocations";
         self.warn(owner, Reason::RevocationsMayBeMissing, message);
         Ok(())
     }

@@ -68,8 +68,7 @@ const FENCING_DELAY: Duration = Duration::from_secs(10);
 impl DisruptionTarget<'_> {
     /// The part of [`Self::needs_check`] that can be decided before the StatefulSet is read.
     pub(crate) fn may_need_check(&self) -> bool {
-        let is_up = self.pod.is_kafka_running() && self.pod.metadata.deletion_timestamp.is_none();
-        self.pod.has_agent() && is_up && !self.accepts(Reason::DisruptionUnsafe)
+        self.pod.has_agent() && self.pod.needs_stop_check() && !self.accepts(Reason::DisruptionUnsafe)
     }
 
     pub(crate) fn needs_check(&self) -> bool {

@@ -5,6 +5,7 @@
 
 pub(crate) mod dependencies;
 mod peers;
+mod surroundings;
 
 use std::fs;
 use std::time::{Duration, SystemTime};

@@ -39,7 +39,7 @@ fn is_noticed_by(remaining: &str) -> bool {
         node.ca_revisions = earlier_pod.ca_revisions;
     }
     let fetch = || node.fetch(&request(), SystemTime::now());
-    let Err(refusal) = fetch().map_err(|error| error.to_string()) else { return false };
+    let Err(refusal) = fetch().map_err(|error| kraftlet::base::error_chain(&error)) else { return false };
     assert!(refusal.ends_with("[CaLost]") && refusal.contains(first.anchors()[0].subject()), "{refusal}");
     assert_eq!(bench.objects.get(remaining), evidence);
     assert_eq!(bench.fetch_error(), refusal, "a node without a note waits too");

@@ -158,7 +158,7 @@ fn cluster_that_has_run_waits_for_its_own_ca() {
     let check_refusal = |command: &str| {
         create_cluster(&bench, "n-2", FIRST_ID);
         let before = bench.objects.get(SECRET);
-        let error = node.fetch(&request(), SystemTime::now()).unwrap_err().to_string();
+        let error = kraftlet::base::error_chain(&node.fetch(&request(), SystemTime::now()).unwrap_err());
         assert!(error.contains(command) && error.ends_with("[CaLost]"), "{error}");
         assert_eq!(bench.objects.get(SECRET), before);
     };

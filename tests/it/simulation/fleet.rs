@@ -278,6 +278,7 @@ impl<'a> SimulatedNode<'a> {
                 Some(TaskResult::PeersNotReady(RenewalError::new(Reason::NewCaNotTrusted, "simulated")))
             }
             RenewalTask::CheckPeers => Some(TaskResult::PeersReady),
+            RenewalTask::RefreshTrust => unreachable!("no refresh is ordered"),
             RenewalTask::Install(_) if fails => failed(Reason::DiskFull),
             RenewalTask::Install(StoreRole::Keystore) => {
                 self.install();

@@ -14,7 +14,7 @@ use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity,
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::comparison::join_pods;
 use crate::doctor::checks::pods;
-use crate::doctor::checks::restart_advice::{FROZEN_REMEDY, MOVE_REMEDY};
+use crate::doctor::checks::restart_advice::FROZEN_REMEDY;
 use crate::health;
 use crate::health::Snapshot;
 use crate::kafka::NodeId;
@@ -113,7 +113,10 @@ pub fn compare_links(
         let is_of_node = |other: &DoctorFinding| other.pod == finding.pod;
         let is_only_fault = findings.iter().all(is_of_node) && failed.is_empty() && own.len() > 1;
         let can_move = is_only_fault && finding.reason == Reason::NodeCutOff;
-        findings.push(if can_move { finding.with_evidence_lines(node.move_hint(pods)) } else { finding });
+        findings.push(match node.move_hint(pods).filter(|_| can_move) {
+            Some(hint) => finding.with_stop_advice(&hint),
+            None => finding,
+        });
     }
 
     // Any other fault of a node or a connection stalls replication too, and not only on that node.
@@ -153,7 +156,7 @@ fn take_failed_kafka<'a>(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'a>>
     let found = if incoming.len() > 1 && incoming.contains(&LinkFault::Silent) {
         let cause = "Kafka responds to none of its peers: the process hangs, or the network drops its packets";
         let found = kafka.critical(Reason::KafkaNotResponding, cause).with_evidence_lines(node.mtu_hint());
-        found.with_evidence(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
+        found.with_stop_advice(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
     } else if incoming.contains(&LinkFault::Refused) {
         let cause = "Kafka does not accept the connections of its peers: it has ended, or is starting";
         kafka.critical(Reason::KafkaNotRunning, cause).with_next(NextCommand::Describe)
@@ -332,7 +335,8 @@ impl LinkedNode<'_> {
             return None;
         }
         Some(format!(
-            "{MOVE_REMEDY}: kubectl cordon {} && kubectl delete pod {name} -n {} --grace-period 30",
+            "its peers reach each other; to stop it although its agent refuses: kubectl cordon {} && \
+             kubectl delete pod {name} -n {} --grace-period 30",
             self.pod.machine(),
             self.pod.metadata.namespace
         ))

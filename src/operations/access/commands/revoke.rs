@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::agent_api::{AgentError, AgentTarget, OrderKind};
 use crate::base::reporting::{BoundedText, pluralize};
@@ -329,7 +329,9 @@ async fn send_to_agent(
     while report.gap.as_ref().is_some_and(|gap| gap.reason == Reason::RevocationNotInForce) && Instant::now() < deadline
     {
         sleep(POLL_INTERVAL).await;
-        report = agent_api::fetch_revocations(&agent, Instant::now() + RESPONSE_TIMEOUT).await?;
+        let response = agent_api::fetch_revocations(&agent, Instant::now() + RESPONSE_TIMEOUT);
+        let Ok(response) = timeout_at(deadline, response).await else { break };
+        report = response?;
     }
     Ok(report)
 }

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::agent_api::{OrderKind, RebalanceStep};
@@ -66,11 +65,8 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<
             if pods.len() == 1 || is_broker(&session, pod).await? {
                 let agent = session.orders_port(pod, args.orders.port);
                 if args.dry_run {
-                    progress.print(&format!(
-                        "{}: {}",
-                        agent.name,
-                        execute(&agent, RebalanceStep::Check).await?.message
-                    ));
+                    let order = progress.limit(&agent.name, execute(&agent, RebalanceStep::Check, &progress)).await?;
+                    progress.print(&format!("{}: {}", agent.name, order.message));
                 } else {
                     rebalance(&agent, &progress).await?;
                 }
@@ -83,7 +79,8 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<
 
 /// Gives the broker its share of the replicas, and then of the leaders. `agent` has the port for orders.
 pub(crate) async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress) -> Result<(), CommandError> {
-    let step = async || match execute(agent, RebalanceStep::Move).await {
+    let begun = Instant::now();
+    let step = async || match execute(agent, RebalanceStep::Move, progress).await {
         Ok(order) if order.reason == Reason::BrokerRebalanced => Ok(order.message),
         Ok(order) => Err(StepError::NotYet(order.message.to_string())),
         Err(failure) if failure.exit() == Exit::Retryable => Err(StepError::NotYet(failure.message())),
@@ -91,30 +88,33 @@ pub(crate) async fn rebalance(agent: &SelectedAgent, progress: &CommandProgress)
     };
     let message = progress.retry_until(&format!("rebalancing {}", agent.name), step).await?;
     progress.print(&format!("{}: {message}", agent.name));
-    elect_leaders(agent, progress).await;
+    elect_leaders(agent, progress, ELECTION_TIME.min(progress.timeout.saturating_sub(begun.elapsed()))).await;
     Ok(())
 }
 
 /// Makes the broker the leader of the partitions whose preferred leader it is. A failure is only printed, because
 /// by default Kafka does the same within five minutes.
-pub(crate) async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress) {
-    let deadline = Instant::now() + ELECTION_TIME;
-    let check = async || match execute(agent, RebalanceStep::ElectLeaders).await {
-        Ok(order) if order.reason == Reason::LeadersPending && Instant::now() < deadline => {
-            Err(StepError::NotYet(order.message.to_string()))
-        }
+async fn elect_leaders(agent: &SelectedAgent, progress: &CommandProgress, limit: Duration) {
+    let check = async || match execute(agent, RebalanceStep::ElectLeaders, progress).await {
+        Ok(order) if order.reason == Reason::LeadersPending => Err(StepError::NotYet(order.message.to_string())),
         Ok(order) => Ok(order.message),
         Err(failure) => Err(StepError::Failed(failure)),
     };
-    match progress.retry_until(&format!("electing leaders on {}", agent.name), check).await {
+    let state = format!("electing leaders on {}", agent.name);
+    let result = progress.wait.limit(limit, &state, progress.retry_within_step(&state, check)).await;
+    match result.and_then(|ended| ended.map_err(|failure| failure.message())) {
         Ok(message) => progress.print(&format!("{}: {message}", agent.name)),
-        Err(failure) => progress.print(&format!("preferred leaders were not elected: {}", failure.message())),
+        Err(cause) => progress.print(&format!("preferred leaders were not elected: {cause}")),
     }
 }
 
-async fn execute(agent: &SelectedAgent, step: RebalanceStep) -> Result<OrderStatus, CommandError> {
+async fn execute(
+    agent: &SelectedAgent,
+    step: RebalanceStep,
+    progress: &CommandProgress,
+) -> Result<OrderStatus, CommandError> {
     let number = on_call::send(agent, &OrderKind::Rebalance(step)).await?;
-    on_call::wait_until_done(agent, number, ORDER_TIMEOUT, &ProgressBar::hidden()).await
+    on_call::wait_until_done(agent, number, ORDER_TIMEOUT, &progress.wait).await
 }
 
 async fn is_broker(session: &ClusterSession, pod: &ClusterPod) -> Result<bool, CommandError> {

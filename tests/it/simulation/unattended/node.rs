@@ -174,6 +174,7 @@ impl SimulatedAgent {
             RenewalTask::CheckPeers => return self.rotation_step(world, now).task_result(),
             RenewalTask::Reload(_) => return TaskResult::Reloaded,
             RenewalTask::Verify(_) => return TaskResult::Verified,
+            RenewalTask::RefreshTrust => unreachable!("no refresh is ordered"),
             RenewalTask::RollBack(_) => unreachable!("no handshake fails"),
             RenewalTask::Install(StoreRole::Keystore) => self.installed = self.fetched.take().unwrap(),
             RenewalTask::Install(StoreRole::Truststore) => match &self.state.planned_truststore {
