@@ -38,6 +38,7 @@ pub(crate) mod why_ended;
 pub(crate) mod effective_config;
 pub(crate) mod sibling_ca;
 pub(crate) mod replication;
+pub(crate) mod rejected_follower;
 pub(crate) mod full_listener;
 pub(crate) mod watching_benchmark;
 pub(crate) mod saturated;
@@ -116,6 +117,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         doctor::cases(),
         why_ended::cases(),
         replication::cases(),
+        rejected_follower::cases(),
         full_listener::cases(),
         saturated::cases(),
         verdicts::cases(),

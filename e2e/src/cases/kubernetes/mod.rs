@@ -35,6 +35,7 @@ mod machines;
 mod mounts;
 mod old_disk;
 mod old_records;
+mod on_call;
 mod overload;
 mod page_reader;
 mod monitoring;
@@ -157,6 +158,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
+        case(USUAL, "on-call", COMBINED_PODS, on_call::run),
         case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),
         case(USUAL, "monitoring", COMBINED_PODS, monitoring::run).needs([Prerequisite::Conda(monitoring::PROMETHEUS)]),
         case(USUAL, "expired-leaves", COMBINED_PODS, expired_leaves::run),
