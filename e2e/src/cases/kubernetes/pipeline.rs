@@ -186,26 +186,31 @@ fn verify_no_restart(kafka: &KafkaPods<'_>) -> Result<()> {
 fn expect_progress(kafka: &KafkaPods<'_>) -> Result<()> {
     let lines = fs::read_to_string(kafka.context.folder.join("files/data/words.txt"))?.lines().count();
     kafka.context.eventually(&format!("line {lines} of the file is counted"), || {
-        let script = format!("{} | busybox grep -q -m 1 '^{lines}\t'", consume("counts"));
+        let script = format!("{} -q -m 1 '^{lines}\t'", grep_records("counts"));
         kafka.in_kafka("events-0", &script).map(drop)
     })
 }
 
-/// A command that prints the committed records of a topic, each with its key and a tab. It ends when none arrives.
-fn consume(topic: &str) -> String {
+/// The beginning of a command that searches the committed records of a topic, each with its key and a tab.
+fn grep_records(topic: &str) -> String {
     format!(
         "/run/kraftlet/kafka console-consumer --topic {topic} --from-beginning --isolation-level read_committed \
-         --timeout-ms 15000 --formatter-property print.key=true"
+         --timeout-ms 15000 --formatter-property print.key=true | busybox grep"
     )
+}
+
+/// Without the error that the tool prints when no further record arrives.
+fn all_records(kafka: &KafkaPods<'_>, topic: &str) -> Result<String> {
+    kafka.in_kafka("events-0", &format!("{} '\t'", grep_records(topic)))
 }
 
 fn expect_each_record_once(kafka: &KafkaPods<'_>, lines: usize) -> Result<()> {
     let counts = kafka.context.eventually("as many numbers are counted as the file has lines", || {
-        let counts = kafka.in_kafka("events-0", &consume("counts"))?;
+        let counts = all_records(kafka, "counts")?;
         let numbers = counts.lines().filter(|record| !record.starts_with(COMMON_WORD)).count();
         wait::holds(numbers >= lines, || format!("{numbers} of {lines}")).map(|()| counts)
     })?;
-    let words = kafka.in_kafka("events-0", &consume("words"))?;
+    let words = all_records(kafka, "words")?;
     let mut copies = Vec::from_iter(words.lines().map(|line| line.split(['\t', ' ']).nth(1)?.parse::<usize>().ok()));
     copies.sort_unstable();
     kafka.context.verify_observed("words has each line once", copies.into_iter().eq((0..lines).map(Some)), &words)?;
