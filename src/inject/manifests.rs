@@ -152,7 +152,7 @@ impl ManifestDocument<'_> {
                 let misspelt = injection_request::unknown_annotation_warnings(pod);
                 let misplaced = annotations::warnings(object.value);
                 warnings.extend(misspelt.iter().chain(&misplaced).map(|warning| object.about(warning)));
-                warnings.extend(object.settings_warnings(context));
+                warnings.extend(object.settings_warnings(context, true));
                 continue;
             };
             warnings.extend(plan.warnings.iter().map(|warning| object.about(warning)));
@@ -204,8 +204,7 @@ impl ManifestObject<'_> {
     /// `None` if no pod requests kraftlet. Leaves out the warnings that only ask for the webhook.
     fn check(&self, context: &ManifestContext<'_>, warnings: &mut Vec<String>) -> Result<Option<()>, InjectionRefusal> {
         let Some(ObjectPlan { mut plan, .. }) = self.plan(context)? else {
-            warnings
-                .extend(self.settings_warnings(context).into_iter().filter(|one| !one.ends_with(CLUSTER_ID_WARNING)));
+            warnings.extend(self.settings_warnings(context, false));
             return Ok(None);
         };
         plan.warnings.retain(|warning| *warning != admission::rolling_update_warning(object_name(self.value)));
@@ -233,7 +232,7 @@ impl ManifestObject<'_> {
     }
 
     /// Invalid settings are refused only for a pod that refers to them, but their pods may be in other manifests.
-    fn settings_warnings(&self, context: &ManifestContext<'_>) -> Vec<String> {
+    fn settings_warnings(&self, context: &ManifestContext<'_>, may_lack_webhook: bool) -> Vec<String> {
         // Other programs have files with the same name.
         let has_settings = manifest::settings_text(self.value).is_some_and(|yaml| yaml.contains("kraftlet.dev/"));
         if !has_settings || text(self.value, "kind") != Some("ConfigMap") {
@@ -245,7 +244,7 @@ impl ManifestObject<'_> {
         };
         let mut warnings =
             Vec::from_iter(cluster::design_warnings(&cluster).iter().map(|finding| self.about(finding.with_reason())));
-        if cluster.cluster_id.is_none() {
+        if may_lack_webhook && cluster.cluster_id.is_none() {
             warnings.push(self.about(CLUSTER_ID_WARNING));
         }
         warnings

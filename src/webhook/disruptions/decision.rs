@@ -82,7 +82,6 @@ impl DisruptionTarget<'_> {
 
     pub(crate) fn check_verdict(&self, verdict: &AgentVerdict, hints: &SiblingHints) -> DisruptionResult {
         let advice = hints.broken_pod_advice.as_deref().unwrap_or_default();
-        let refuse = |reason, cause| Err(refusal(self.disruption, reason, &format!("{cause}{advice}")));
         match verdict {
             AgentVerdict::Safe { .. } => {
                 let has_new_template = self.stateful_set.as_ref().is_some_and(|set| set.has_new_template(&self.pod));
@@ -90,10 +89,19 @@ impl DisruptionTarget<'_> {
                 cause.map_or(Ok(()), |cause| Err(self.not_replaceable(cause)))
             }
             AgentVerdict::MachineLost => Ok(()),
-            AgentVerdict::Needed(cause) => match &hints.last_restart {
-                Some((_, sibling)) if advice.is_empty() => Err(refusal_during_restart(self.disruption, cause, sibling)),
-                _ => refuse(Reason::DisruptionUnsafe, cause),
-            },
+            AgentVerdict::Needed { cause, has_partitions } => {
+                let Disruption { namespace, pod, .. } = self.disruption;
+                // The webhook is in another pod, so the agent has only counted them.
+                let command = format!("kubectl kraftlet status {pod} -n {namespace} -o json | grep partition");
+                let cause =
+                    if *has_partitions { &format!("{cause}. To see the partitions, run `{command}`") } else { cause };
+                match &hints.last_restart {
+                    Some((_, sibling)) if advice.is_empty() => {
+                        Err(refusal_during_restart(self.disruption, cause, sibling))
+                    }
+                    _ => Err(refusal(self.disruption, Reason::DisruptionUnsafe, &format!("{cause}{advice}"))),
+                }
+            }
             AgentVerdict::NeededAfterLoss(cause) => {
                 let next_step = "Waiting does not help: follow docs/runbooks.md#lost-metadata";
                 Err(refusal_with(self.disruption, Reason::DisruptionUnsafe, cause, next_step))
@@ -102,7 +110,9 @@ impl DisruptionTarget<'_> {
                 Err(delay(self.disruption, Reason::DisruptionUnsafe, &format!("{cause}{advice}")))
             }
             AgentVerdict::Unknown(_) if self.accepts(Reason::DisruptionUnchecked) => Ok(()),
-            AgentVerdict::Unknown(cause) => refuse(Reason::DisruptionUnchecked, cause),
+            AgentVerdict::Unknown(cause) => {
+                Err(refusal(self.disruption, Reason::DisruptionUnchecked, &format!("{cause}{advice}")))
+            }
         }
     }
 
@@ -309,14 +319,7 @@ fn refusal(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRef
 
 fn refusal_with(disruption: &Disruption, reason: Reason, cause: &str, next_step: &str) -> InjectionRefusal {
     let state = if reason == Reason::DisruptionUnsafe { "cannot stop yet" } else { "is not known to be safe to stop" };
-    let Disruption { namespace, pod, .. } = disruption;
-    // The webhook is in another pod, so the agent has only counted them.
-    let partitions = if cause.contains(" partition") {
-        format!(" To see the partitions, run `kubectl kraftlet status {pod} -n {namespace} -o json | grep partition`.")
-    } else {
-        String::new()
-    };
-    InjectionRefusal::new(reason, format!("pod {pod} {state}: {cause}.{partitions} {next_step}"))
+    InjectionRefusal::new(reason, format!("pod {} {state}: {cause}. {next_step}", disruption.pod))
 }
 
 fn force_advice(disruption: &Disruption, accepted: Reason) -> String {
@@ -432,7 +435,7 @@ mod tests {
     }
 
     fn needed() -> AgentVerdict {
-        AgentVerdict::Needed("orders-0".to_owned())
+        AgentVerdict::Needed { cause: "orders-0".to_owned(), has_partitions: false }
     }
 
     fn unknown() -> AgentVerdict {

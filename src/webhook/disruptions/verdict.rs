@@ -12,8 +12,11 @@ pub(crate) enum AgentVerdict {
         may_stop_with: Vec<NodeId>,
         notes: Vec<StopFinding>,
     },
-    /// With the partitions or voters that need the node.
-    Needed(String),
+    /// `cause` has the partitions or voters that need the node.
+    Needed {
+        cause: String,
+        has_partitions: bool,
+    },
     /// Its restart could erase the last copy of lost metadata.
     NeededAfterLoss(String),
     /// With a cause that ends by itself.
@@ -31,6 +34,13 @@ const NOT_OBSERVED: &[Reason] = &[
     Reason::QuorumUnknown,
     Reason::IsrNotObserved,
     Reason::PeerStatusUnknown,
+];
+
+const OF_PARTITIONS: &[Reason] = &[
+    Reason::OtherReplicasNotInSync,
+    Reason::PartitionsAtMinIsr,
+    Reason::PartitionsUnderMinIsr,
+    Reason::ReplicasNotMoved,
 ];
 
 /// The notes about an outage that no wait avoids, because there are too few replicas or voters, or that cannot be ruled out.
@@ -56,7 +66,8 @@ impl AgentVerdict {
         }
         if !report.safe {
             let is_unknown = stop.blockers.iter().all(|blocker| has_reason(blocker, NOT_OBSERVED));
-            return if is_unknown { Self::Unknown(message) } else { Self::Needed(message) };
+            let has_partitions = stop.blockers.iter().any(|blocker| has_reason(blocker, OF_PARTITIONS));
+            return if is_unknown { Self::Unknown(message) } else { Self::Needed { cause: message, has_partitions } };
         }
         // Both times are from the agent's clock. Without the second, the observation has the greatest age.
         let age = report.at.and_then(|at| at.duration_since(observed_at).ok());
@@ -67,7 +78,11 @@ impl AgentVerdict {
     pub(crate) fn notes(&self) -> &[StopFinding] {
         match self {
             Self::Safe { notes, .. } => notes,
-            Self::Needed(_) | Self::NeededAfterLoss(_) | Self::Delayed(_) | Self::Unknown(_) | Self::MachineLost => &[],
+            Self::Needed { .. }
+            | Self::NeededAfterLoss(_)
+            | Self::Delayed(_)
+            | Self::Unknown(_)
+            | Self::MachineLost => &[],
         }
     }
 
@@ -118,7 +133,7 @@ mod tests {
             let blockers: Value = reasons.iter().map(|reason| json!({"reason": reason, "message": ""})).collect();
             json!({"blockers": blockers, "observedAt": observed_at})
         };
-        let needed = AgentVerdict::Needed("its agent reports why".to_owned());
+        let needed = AgentVerdict::Needed { cause: "its agent reports why".to_owned(), has_partitions: true };
         let unknown = AgentVerdict::Unknown("its agent reports why".to_owned());
         for (is_safe, stop, want) in [
             (false, stop(&["PartitionsAtMinIsr"], time(0)), &needed),

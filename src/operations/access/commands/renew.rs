@@ -12,6 +12,7 @@ use crate::agent_api::AgentError;
 use crate::base::{HasReason, Reason, Severity, error_chain};
 use crate::health::{CLIENT_RENEW_PATH, ClientEngineState};
 use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation};
+use crate::on_call::CommandWait;
 use crate::operations::access::application_pods::{query_pod, sidecar};
 use crate::program::{CommandError, Exit, print_note};
 use crate::session::{ClusterSession, RESPONSE_TIMEOUT};
@@ -51,31 +52,37 @@ pub(crate) async fn run(
         Err(error) => return Err(failure(Exit::Retryable, error.reason(), &error_chain(&error))),
     }
 
-    let deadline = Instant::now() + timeout;
+    let wait = CommandWait::new(&ProgressBar::hidden());
     let mut cause = String::new();
-    while Instant::now() < deadline {
-        sleep(POLL_INTERVAL).await;
-        let problem = match query_pod(session, namespace, &pod).await {
-            Ok(status) if status.leaf != before.leaf => {
-                let serial = status.leaf.map(|leaf| leaf.serial.to_string()).unwrap_or_default();
-                let line = format!("{namespace}/{name}: {}: serial {serial} is installed", Reason::ClientLeafInstalled);
-                on_call::print_line(&ProgressBar::hidden(), &line);
-                if status.engine == ClientEngineState::NotUsed {
-                    print_note(
-                        Severity::Note
-                            .label("no client in the pod has kraftlet's jar, so it must read the files again"),
-                    );
+    let poll = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let problem = match query_pod(session, namespace, &pod).await {
+                Ok(status) if status.leaf != before.leaf => {
+                    let serial = status.leaf.map(|leaf| leaf.serial.to_string()).unwrap_or_default();
+                    let line =
+                        format!("{namespace}/{name}: {}: serial {serial} is installed", Reason::ClientLeafInstalled);
+                    on_call::print_line(&ProgressBar::hidden(), &line);
+                    if status.engine == ClientEngineState::NotUsed {
+                        print_note(
+                            Severity::Note
+                                .label("no client in the pod has kraftlet's jar, so it must read the files again"),
+                        );
+                    }
+                    return;
                 }
-                return Ok(());
+                Ok(status) => status.error.map(|error| error.to_string()),
+                Err(problem) => Some(problem),
+            };
+            wait.set_cause(problem.clone().unwrap_or_else(|| "its sidecar waits for the signer".to_owned()));
+            if let Some(problem) = problem.filter(|problem| *problem != cause) {
+                print_note(Severity::Note.label(format_args!("{namespace}/{name}: {problem}")));
+                cause = problem;
             }
-            Ok(status) => status.error.map(|error| error.to_string()),
-            Err(problem) => Some(problem),
-        };
-        if let Some(problem) = problem.filter(|problem| *problem != cause) {
-            print_note(Severity::Note.label(format_args!("{namespace}/{name}: {problem}")));
-            cause = problem;
         }
-    }
-    let problem = format!("no new certificate after {}; the sidecar keeps trying", on_call::span(timeout));
-    Err(failure(Exit::Retryable, Reason::OrderTimedOut, &problem))
+    };
+    wait.limit(timeout, "its sidecar does not respond", poll).await.map_err(|cause| {
+        let problem = format!("no new certificate after {}; the sidecar keeps trying: {cause}", on_call::span(timeout));
+        failure(Exit::Retryable, Reason::OrderTimedOut, &problem)
+    })
 }
