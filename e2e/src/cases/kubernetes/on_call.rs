@@ -73,7 +73,10 @@ fn resized_pod(kafka: &KafkaPods<'_>) -> Result<()> {
 fn empty_run_folder(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let pod = "events-1";
     let uid = kafka.uid(pod)?;
-    kafka.in_kafka(pod, "rm -r /run/kraftlet/*")?;
+    // Only the agent's container can write the folder, and it has no shell.
+    let agent = kafka.field("pod", pod, r#"{.status.initContainerStatuses[?(@.name=="kraftlet")].containerID}"#)?;
+    let folder = format!("/proc/{}/root/run/kraftlet", kafka.cluster.process_of(&agent)?);
+    kafka.cluster.node.machine.host.run_script(&format!("rm -r {folder}/*"))?;
     kafka.cluster.kill_container(&kafka.field("pod", pod, "{.status.containerStatuses[0].containerID}")?)?;
     kafka.restart_agent(pod)?;
 
