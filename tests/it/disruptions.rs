@@ -133,7 +133,8 @@ async fn refusal_has_429_and_is_a_metric_until_it_ends() {
     let (port, _agent) = start_agent(at_minimum()).await;
     let objects = cluster(port);
     let webhook = replica(&objects);
-    let message = "kraftlet: pod events-0 cannot stop yet: its agent reports orders-0. If waiting does not help, stop it anyway: kubectl \
+    let message = "kraftlet: pod events-0 cannot stop yet: its agent reports orders-0. To see the partitions, run \
+        `kubectl kraftlet status events-0 -n prod -o json | grep partition`. If waiting does not help, stop it anyway: kubectl \
         annotate pod events-0 -n prod --overwrite kraftlet.dev/accept=DisruptionUnsafe";
     let want = json!({"code": 429, "reason": "DisruptionUnsafe", "message": message});
     assert_eq!(review(&webhook, eviction("events-0")).await["status"], want);
