@@ -33,7 +33,7 @@ use crate::session::{
 };
 use crate::webhook::outage_warnings;
 use crate::workloads::ClusterPod;
-use crate::{agent_api, session};
+use crate::{agent_api, on_call, session};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -44,7 +44,7 @@ use crate::{agent_api, session};
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
 Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
-other pods are ready, its agent reports that the node can stop safely, and it could be created again. Pods whose Kafka does not run go first, without these checks. The next pod follows when the \
+other pods are ready, its agent reports that the node can stop safely, and it could be created again. Pods whose Kafka does not run go first, without these checks, unless init holds them. The next pod follows when the \
 new one is ready and reports a healthy quorum. The webhook also waits for minReadySeconds of the StatefulSet. \
 Kafka returns the partitions to their preferred leaders within five minutes. After Ctrl-C, the command prints how to continue. \
 A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
@@ -81,6 +81,8 @@ pub(crate) struct KubectlRestartArgs {
 
 /// After a pod becomes ready, the controller of PodDisruptionBudgets needs a moment to update its counts.
 const EVICTION_RETRY_DELAY: Duration = Duration::from_secs(3);
+
+const MIN_RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRestartArgs) -> Result<(), CommandError> {
     // The command to print if an error or a signal interrupts the restart.
@@ -195,11 +197,14 @@ impl RollingRestart<'_> {
     }
 
     async fn pending_restarts(&self, names: &BTreeSet<String>) -> Result<BTreeSet<String>, StepError> {
-        let mut pending = restart_order::pending_restarts(names, &self.observe_pods().await?)?;
+        let mut pending = BTreeSet::new();
         for owner in self.session.owners().await? {
             let outdated = owner.outdated_pods(&self.session.pods)?;
             pending.extend(outdated.into_iter().map(str::to_owned).filter(|name| names.contains(name)));
         }
+        // An outdated pod needs a restart whatever its agent reports, and may have no agent that runs.
+        let undecided = names - &pending;
+        pending.extend(restart_order::pending_restarts(&undecided, &self.observe_pods().await?)?);
         let others = self.session.pods.iter().filter(|pod| names.contains(pod.name()) && !pending.contains(pod.name()));
         if let Some(oldest) = others.min_by_key(|pod| pod.created_at())
             && let Some(config_map) = self.settings_object(oldest).await?
@@ -302,11 +307,20 @@ impl RollingRestart<'_> {
                 let warnings = self.check_stop(pod).await.map_err(|refusal| refusal.into_step_error(name))?;
                 if let Err(error) = self.session.api.create::<Json>(&self.eviction_path(pod)?, &eviction(pod)).await {
                     retry_at.set(Instant::now() + EVICTION_RETRY_DELAY);
-                    return Err(error.into());
+                    return Err(self.eviction_refusal(pod, error));
                 }
                 Ok(warnings)
             })
             .await
+    }
+
+    /// A PodDisruptionBudget may also protect a pod whose Kafka does not run, while another pod is not ready.
+    fn eviction_refusal(&self, pod: &ClusterPod, error: ApiError) -> StepError {
+        if pod.needs_stop_check() || !matches!(error, ApiError::Rejected { code: 429, .. }) {
+            return error.into();
+        }
+        let delete = format!("kubectl delete pod {}{}", pod.name(), self.session.flags);
+        StepError::NotYet(format!("{}; its Kafka does not run, so you can run `{delete}`", error_chain(&error)))
     }
 
     fn eviction_path(&self, pod: &ClusterPod) -> Result<ResourcePath, ApiError> {
@@ -337,6 +351,7 @@ impl RollingRestart<'_> {
     /// Returns the warnings. The agent is queried last, so that its verdict is recent when the pod is evicted.
     async fn check_stop(&self, pod: &ClusterPod) -> Result<Vec<String>, StopRefusal> {
         if !pod.needs_stop_check() {
+            restart_order::check_not_held(pod).map_err(StopRefusal::NotYet)?;
             return Ok(Vec::new());
         }
         self.check_settings(pod).await?;
@@ -406,7 +421,10 @@ impl RollingRestart<'_> {
 
     async fn observe_pods(&self) -> Result<Vec<ObservedPod>, ApiError> {
         let pods = self.session.list_pods().await?;
-        let responses = self.session.fetch_statuses(&pods).await.into_iter();
+        // Less than the step has, so that its error names an agent that hangs.
+        let limit = (self.args.timeout / 2).clamp(MIN_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT);
+        let agents = pods.iter().map(|pod| self.session.status_port(pod)).collect();
+        let responses = on_call::fetch_statuses(agents, limit).await.into_iter();
         let statuses = responses.map(|(_, status)| status.map_err(|error| error_chain(&error)));
         Ok(pods.into_iter().zip(statuses).map(|(pod, status)| ObservedPod { pod, status }).collect())
     }

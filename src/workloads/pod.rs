@@ -7,7 +7,9 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::base::reporting::rfc3339;
-use crate::kubernetes::{ContainerExit, OwnerReference, PodMetadata, PodName, RUN_VOLUME, SIDECAR_CONTAINER};
+use crate::kubernetes::{
+    ContainerExit, INIT_CONTAINER, OwnerReference, PodMetadata, PodName, RUN_VOLUME, SIDECAR_CONTAINER,
+};
 use crate::workloads::bounded;
 use crate::workloads::kafka_container::{ContainerTraits, find_kafka_container};
 use crate::workloads::metadata::KnownMetadata;
@@ -158,6 +160,11 @@ impl Pod {
     /// The rule of the webhook and of `restart`: a pod whose Kafka does not run takes nothing from its cluster, and may stop.
     pub fn needs_stop_check(&self) -> bool {
         self.is_kafka_running() && self.metadata.deletion_timestamp.is_none()
+    }
+
+    /// Whether `kraftlet init` has begun in this pod, and has not succeeded.
+    pub(crate) fn is_held_by_init(&self) -> bool {
+        self.is_running(INIT_CONTAINER) || self.last_exit(INIT_CONTAINER).is_some_and(|exit| exit.exit_code != 0)
     }
 
     pub fn is_running(&self, container: &str) -> bool {

@@ -131,3 +131,52 @@ fn pod_whose_kafka_does_not_run_may_stop() {
         assert_eq!(is_evicted(&proxied), !does_kafka_run, "{printed}{failed}");
     }
 }
+
+fn stop_kafka(proxied: &FakeCluster, init: &serde_json::Value) {
+    proxied.objects.edit(POD, |pod| pod["status"] = json!({"phase": "Pending", "initContainerStatuses": [init]}));
+}
+
+#[test]
+fn pod_that_init_holds_keeps_its_notes() {
+    let refused = json!({"terminated": {"exitCode": 2, "message": "want all pods stopped [ClusterNotMarkedFormed]"}});
+    for (state, last_state, want) in [
+        (json!({"waiting": {"reason": "CrashLoopBackOff"}}), refused.clone(), "want all pods stopped"),
+        (refused, json!({}), "want all pods stopped"),
+        (json!({"running": {}}), json!({}), "kraftlet-init has the way out"),
+    ] {
+        let proxied = cluster();
+        stop_kafka(&proxied, &json!({"name": "kraftlet-init", "state": state, "lastState": last_state}));
+        for line in ["restart --timeout 1s", "restart events-1 --timeout 1s"] {
+            let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
+            assert!(code == 1 && failed.contains("init holds events-1") && failed.contains(want), "{failed}");
+            assert!(!is_evicted(&proxied));
+        }
+    }
+}
+
+#[test]
+fn budget_that_protects_a_pod_without_kafka_has_a_way_out() {
+    for does_kafka_run in [true, false] {
+        let proxied = cluster();
+        if !does_kafka_run {
+            stop_kafka(&proxied, &json!({}));
+        }
+        proxied.objects.set_refusal(&format!("{POD}/eviction"), 429, "it would violate the disruption budget");
+        let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1 --timeout 1s");
+        assert!(code == 1 && failed.contains("disruption budget"), "{failed}");
+        assert_eq!(failed.contains("`kubectl delete pod events-1 --namespace prod`"), !does_kafka_run, "{failed}");
+    }
+}
+
+#[test]
+fn outdated_pod_is_pending_without_its_agent() {
+    let proxied = cluster();
+    stop_kafka(&proxied, &json!({}));
+    proxied.objects.edit(POD, |pod| pod["metadata"]["labels"]["controller-revision-hash"] = json!("old"));
+    proxied.objects.edit(STATEFUL_SET, |set| {
+        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        set["status"] = json!({"updateRevision": "new", "observedGeneration": 1000});
+    });
+    let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "restart events-1 --only-pending --timeout 1s");
+    assert!(is_evicted(&proxied), "{printed}{failed}");
+}

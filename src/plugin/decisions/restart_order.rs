@@ -1,6 +1,7 @@
 //! Decides which pod restarts next, and whether the previous one is ready again.
 //!
-//! Pods whose Kafka does not run go first, all at once: the others cannot stop without them. Then brokers restart, then
+//! Pods whose Kafka does not run go first, all at once: the others cannot stop without them. A pod that `init` holds is
+//! never evicted, because its run folder has the notes that protect the records. Then brokers restart, then
 //! the controllers, and the leader last. So the quorum keeps its leader while the
 //! others restart, and there is one election in total instead of one for each controller. The leader may change
 //! meanwhile, so it is determined again before each restart.
@@ -15,7 +16,7 @@ use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, error_chain};
 use crate::health;
 use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};
-use crate::kubernetes::{ApiError, list, text};
+use crate::kubernetes::{ApiError, INIT_CONTAINER, list, text};
 use crate::quorum::{ControllerStatus, QuorumState};
 use crate::workloads::ClusterPod;
 
@@ -34,10 +35,13 @@ pub(crate) fn next_pods(
     found: &[ObservedPod],
     is_parallel: bool,
 ) -> Result<Vec<ClusterPod>, String> {
-    let pods = found.iter().map(|one| &one.pod);
-    let down = Vec::from_iter(pods.filter(|pod| remaining.contains(pod.name()) && !pod.needs_stop_check()).cloned());
+    let pods = found.iter().map(|one| &one.pod).filter(|pod| remaining.contains(pod.name()));
+    let down = Vec::from_iter(pods.clone().filter(|pod| !pod.needs_stop_check() && !pod.is_held_by_init()).cloned());
     if !down.is_empty() {
         return Ok(down);
+    }
+    for pod in pods {
+        check_not_held(pod)?;
     }
 
     let mut reported = reported_snapshots(remaining, found)?;
@@ -49,6 +53,18 @@ pub(crate) fn next_pods(
         }
     }
     Ok(next.into_iter().map(|(one, _)| one.pod.clone()).collect())
+}
+
+/// A new pod has an empty run folder, so its `init` may start Kafka where this one has refused to.
+pub(crate) fn check_not_held(pod: &ClusterPod) -> Result<(), String> {
+    if !pod.is_held_by_init() {
+        return Ok(());
+    }
+    let (name, state) = (pod.name(), pod.status.not_running_reason());
+    Err(format!(
+        "init holds {name}, and a new pod would forget why: {state}; the log of its container {INIT_CONTAINER} has the \
+         way out"
+    ))
 }
 
 /// The pods of `names` with a pending restart. The error names an agent that does not report that yet.
