@@ -14,24 +14,34 @@ const MIB: f64 = 1024.0 * 1024.0;
 /// The least that an idle broker was seen to need beside its heap.
 const MIN_OVERHEAD_BYTES: f64 = 80.0 * MIB;
 
-/// `set` is the StatefulSet of a pod that was resized while its Kafka ran. Its template has the limit at the start.
+/// `set` is the StatefulSet of a pod that was resized while its Kafka ran. The pod does not record the limit at
+/// the start. Its template is an estimate of that, because an autoscaler may have admitted the pod with another one.
 pub fn check_heap(pod: &ClusterPod, set: Option<&Value>) -> Option<DoctorFinding> {
     let (options, limit) = pod.heap_options_and_limit().filter(|_| pod.is_kafka_running())?;
-    let (heap, next) = match jvm_option(options, "-Xmx") {
-        Some(size) => (heap_bytes(size)?, NextCommand::Describe),
+    let (heap, basis, next) = match jvm_option(options, "-Xmx") {
+        Some(size) => (heap_bytes(size)?, "", NextCommand::Describe),
         None => {
             let percent: f64 = jvm_option(options, "-XX:MaxRAMPercentage=")?.parse().ok()?;
-            let containers = list(set?.pointer("/spec/template/spec"), "containers");
+            let set = set?;
+            let revision = set.pointer("/status/updateRevision").and_then(Value::as_str);
+            if revision != pod.metadata.labels.revision.as_deref() {
+                return None;
+            }
+            let containers = list(set.pointer("/spec/template/spec"), "containers");
             let kafka = containers.iter().find(|one| text(one, "name") == pod.kafka_container())?;
             let first_limit = quantity_bytes(kafka.pointer("/resources/limits/memory")?.as_str()?)?;
-            (first_limit * percent / 100.0, NextCommand::RestartPod)
+            (
+                first_limit * percent / 100.0,
+                "if Kafka has started with the memory limit of its StatefulSet, ",
+                NextCommand::RestartPod,
+            )
         }
     };
 
     let does_fit = heap + MIN_OVERHEAD_BYTES <= limit;
     let (heap, limit) = (heap / MIB, limit / MIB);
     let cause = format!(
-        "its heap may grow to {heap:.0} MiB, but its memory limit is {limit:.0} MiB, so it is killed when the heap fills"
+        "{basis}its heap may grow to {heap:.0} MiB, but its memory limit is {limit:.0} MiB, so it is killed when the heap fills"
     );
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "Kafka");
     (!does_fit).then(|| kafka.warning(Reason::HeapExceedsLimit, cause).with_next(next))

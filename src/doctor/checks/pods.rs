@@ -85,7 +85,13 @@ fn outdated_readiness(object: &CheckedObject, pod: &ClusterPod, sets: &[Stateful
                  new client to it; a new pod ends that";
     let found = object.critical(Reason::PodNotReady, cause);
     match sets.iter().find(|set| set.replaces(pod) && set.needs_webhook() && set.updates_unready_pods()) {
-        Some(set) => found.with_next(NextCommand::RollOut(BoundedText::new(&set.metadata.name))),
+        // With a partition, or with the feature MaxUnavailableStatefulSet, the update may replace nothing.
+        Some(set) => found
+            .with_stop_advice(
+                "if the next command replaces no pod, delete one such pod at a time, each when `kubectl kraftlet status` \
+                 shows that it is safe to stop",
+            )
+            .with_next(NextCommand::RollOut(BoundedText::new(&set.metadata.name))),
         None => found
             .with_stop_advice("delete one such pod at a time, each when the next command shows that it is safe to stop")
             .with_next(NextCommand::Status),

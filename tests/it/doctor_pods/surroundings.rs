@@ -7,8 +7,8 @@ use kraftlet::base::reporting::HealthCondition;
 use serde_json::json;
 
 use crate::doctor_pods::{
-    POD, STATEFUL_SET, STATUS, check_first, cluster, cluster_with_ended_kafka, edit_pod, edit_status, findings,
-    minutes_ago, set_log, terminated, warnings,
+    POD, STATEFUL_SET, STATUS, change_template, check_first, cluster, cluster_with_ended_kafka, edit_pod, edit_status,
+    findings, minutes_ago, set_log, terminated, warnings,
 };
 use crate::support::replaced_cluster::{CONFIG_MAP, SETTINGS};
 
@@ -20,6 +20,7 @@ fn pod_that_only_kubernetes_holds_as_not_ready_has_a_cure() {
     let rollout = "kubectl rollout restart statefulset events --namespace prod";
     for (strategy, policy, reason, is_kafka_ready, text, next) in [
         ("RollingUpdate", "Parallel", "", true, "Kubernetes holds the pod as not ready", rollout),
+        ("RollingUpdate", "Parallel", "", true, "delete one such pod at a time", rollout),
         ("OnDelete", "Parallel", "", true, "delete one such pod at a time", STATUS),
         ("RollingUpdate", "OrderedReady", "", true, "delete one such pod at a time", STATUS),
         ("RollingUpdate", "Parallel", "ReadinessGatesNotReady", true, "its agent is ready", DESCRIBE),
@@ -82,6 +83,13 @@ fn heap_must_fit_the_present_limit() {
         match want {
             Some((text, next)) => drop(check_first(&proxied, 0, "HeapExceedsLimit", text, next)),
             None => assert_eq!(warnings(&proxied), [""; 0], "{options} {limit}"),
+        }
+
+        // A newer template says nothing about the start of this pod.
+        if options == share && want.is_some() {
+            check_first(&proxied, 0, "HeapExceedsLimit", "if Kafka has started with", RESTART);
+            change_template(&proxied, "OnDelete", &[]);
+            assert!(findings(&proxied, 0).iter().all(|finding| finding["reason"] != "HeapExceedsLimit"));
         }
     }
 }
