@@ -146,7 +146,8 @@
 //!     last start unless a new or changed line says so (`src/cluster/broker_retention.rs`), and a line for records takes
 //!     effect or is refused (`src/cluster/dead_lines.rs`). `tests/it/simulation/retention` searches for exceptions.
 //! 11. No wait of a command outlasts its `--timeout`, and the error names what it waited for. Each goes through
-//!     `CommandWait::limit` (`src/on_call/wait.rs`).
+//!     `CommandWait::limit` (`src/on_call/wait.rs`). The exceptions have limits of their own: `revoke`, and the last check
+//!     of `recover-quorum`.
 //!
 //! # From a pod to its injection
 //!

@@ -81,6 +81,19 @@ impl OldTrustArgs {
     }
 }
 
+/// How long to wait for an order, and how much of that an earlier wait has taken.
+#[derive(Clone, Copy)]
+struct TimeLimit {
+    total: Duration,
+    used: Duration,
+}
+
+impl TimeLimit {
+    fn new(total: Duration) -> Self {
+        Self { total, used: Duration::ZERO }
+    }
+}
+
 /// Agents respond from memory. This time is for the network and a busy machine.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -140,16 +153,17 @@ async fn send_to_one_first(
     };
 
     let (wait, begun) = (CommandWait::new(bar), Instant::now());
-    let status =
-        wait_until(first, number, limit, &wait, Some(Reason::NewCaNotTrusted)).await.inspect_err(skip_others)?;
-    let remaining = limit.saturating_sub(begun.elapsed());
+    let status = wait_until(first, number, TimeLimit::new(limit), &wait, Some(Reason::NewCaNotTrusted))
+        .await
+        .inspect_err(skip_others)?;
+    let rest = TimeLimit { total: limit, used: begun.elapsed() };
     if status.state == OrderState::Done {
         print_line(bar, &count_as_done(first, &status, bar));
         return send_to_all(others, order, timeout, bar).await;
     }
 
     send_to_all(others, order, timeout, bar).await?;
-    let status = wait_until_done(first, number, remaining, &wait).await?;
+    let status = wait_until(first, number, rest, &wait, None).await?;
     print_line(bar, &count_as_done(first, &status, bar));
     Ok(())
 }
@@ -208,14 +222,14 @@ pub(crate) async fn wait_until_done(
     timeout: Duration,
     outer: &CommandWait,
 ) -> Result<OrderStatus, CommandError> {
-    wait_until(agent, number, timeout, outer, None).await
+    wait_until(agent, number, TimeLimit::new(timeout), outer, None).await
 }
 
 /// As [`wait_until_done`], but also returns an order that is running with the reason `enough`.
 async fn wait_until(
     SelectedAgent { name, address }: &SelectedAgent,
     number: u64,
-    timeout: Duration,
+    TimeLimit { total, used }: TimeLimit,
     outer: &CommandWait,
     enough: Option<Reason>,
 ) -> Result<OrderStatus, CommandError> {
@@ -249,8 +263,8 @@ async fn wait_until(
             pause = (2 * pause).min(MAX_POLL_INTERVAL);
         }
     };
-    wait.limit(timeout, "its agent does not respond", poll).await.map_err(|cause| {
-        let message = format!("{name}: not done after {} s: {cause}", timeout.as_secs());
+    wait.limit(total.saturating_sub(used), "its agent does not respond", poll).await.map_err(|cause| {
+        let message = format!("{name}: not done after {} s: {cause}", total.as_secs());
         CommandError::new(Exit::Retryable, Reason::OrderTimedOut, message)
     })?
 }
