@@ -141,7 +141,7 @@ impl ProposedChange<'_> {
             (Waiver::NewAnnotation, is_newly_accepted(reason, self.config_maps)),
             (Waiver::FormerAnnotation, in_old),
         ] {
-            if is_given && waiver.is_for(&finding) {
+            if is_given && waiver.reasons().contains(&reason) {
                 return waiver.warning(&finding);
             }
         }

@@ -54,12 +54,8 @@ impl Waiver {
         }
     }
 
-    pub(super) fn is_for(self, finding: &Finding) -> bool {
-        self.reasons().contains(&finding.reason)
-    }
-
     pub(super) fn covers(self, finding: &Finding) -> bool {
-        finding.is_refusal() && self.is_for(finding)
+        finding.is_refusal() && self.reasons().contains(&finding.reason)
     }
 
     /// Turns the refusals that it covers into warnings.
