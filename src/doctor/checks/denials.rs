@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::iter::once;
 use std::time::{Duration, SystemTime};
 
 use crate::base::reporting::BoundedText;
@@ -21,6 +22,12 @@ const RECENT: Duration = Duration::from_mins(10);
 
 const MAX_NOTES: usize = 10;
 
+/// The resources that one note names.
+const MAX_RESOURCES: usize = 3;
+
+/// They share the room of the longest name of a topic, so that the remedy is not cut off.
+const MAX_RESOURCE_CHARS: usize = 249;
+
 /// `log` is the end of Kafka's log, with timestamps.
 pub fn recent_denials(log: &str, now: SystemTime) -> Vec<LoggedDenial> {
     log.lines().filter_map(|line| parse(line, now)).filter(|denial| denial.age <= RECENT).collect()
@@ -37,9 +44,11 @@ pub fn denial_notes(mut denials: Vec<LoggedDenial>) -> Vec<BoundedText> {
         }
         let same = denials.extract_if(.., |other| other.request == request && other.remedy == remedy);
         let others: BTreeSet<_> = same.map(|other| other.resource).filter(|other| *other != resource).collect();
-        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let mut others = others.iter().map(String::as_str);
+        let named = Vec::from_iter(once(resource.as_str()).chain(others.by_ref().take(MAX_RESOURCES - 1))).join(", ");
+        let more = if others.len() == 0 { String::new() } else { format!(" and {} more", others.len()) };
         notes.push(BoundedText::new(format_args!(
-            "Kafka has denied {request} {resource:.249}{more}, last {} ago; {remedy}",
+            "Kafka has denied {request} {named:.MAX_RESOURCE_CHARS$}{more}, last {} ago; {remedy}",
             span(age)
         )));
     }
@@ -56,7 +65,10 @@ fn parse(line: &str, now: SystemTime) -> Option<LoggedDenial> {
     let (kind, rest) = rest.split_once(":LITERAL:")?;
     let (resource, rest) = rest.rsplit_once(" for request = ")?;
 
+    // Clients ask for the creation of a missing topic by default, also consumers (`allow.auto.create.topics`).
+    let is_topic_missing = operation == "CREATE" && rest.starts_with("Metadata ");
     let remedy = match permitting_key(kind, operation) {
+        _ if is_topic_missing => "the topic does not exist, so declare it in topics".to_owned(),
         _ if rest.contains("permissionType=DENY") => "an ACL with DENY forbids it".to_owned(),
         Some(key) => format!("{key} in clients.allow would permit it"),
         None => "no key of clients.allow permits it".to_owned(),
@@ -73,7 +85,7 @@ fn parse(line: &str, now: SystemTime) -> Option<LoggedDenial> {
 fn permitting_key(kind: &str, operation: &str) -> Option<&'static str> {
     Some(match (kind, operation) {
         ("Topic", "READ") => "consume",
-        ("Topic", "WRITE") | ("Cluster", "IDEMPOTENT_WRITE") => "produce",
+        ("Topic", "WRITE") => "produce",
         ("Topic", "DESCRIBE") => "consume or produce",
         ("Topic", "CREATE") => "produce or manage",
         ("Topic", "DESCRIBE_CONFIGS") => "manage or observe",
@@ -126,12 +138,23 @@ mod tests {
             ),
             ("User:c READ on Topic a", 10, "an ACL with DENY forbids it"),
             ("User:c ALTER on Cluster kafka-cluster", 20, "no key of clients.allow permits it"),
-            ("User:CN=a b WRITE on Topic b and 1 more", 30, "produce in clients.allow would permit it"),
+            ("User:CN=a b WRITE on Topic b, a", 30, "produce in clients.allow would permit it"),
         ];
         let note = |(what, age, remedy)| {
             format!("Kafka has denied {what}, last {} ago; {remedy}", span(Duration::from_secs(age)))
         };
         assert_eq!(found, want.map(note));
+    }
+
+    #[test]
+    fn missing_topics_need_no_permission() {
+        let create = |name| line(5, "User:c", "CREATE", &format!("Topic:LITERAL:{name}"), "DefaultDeny");
+        let missing = notes(["b", "c", "d", "e", "a"].map(create));
+        assert!(missing[0].contains(" CREATE on Topic a, b, c and 2 more, "), "{missing:?}");
+        assert!(missing[0].ends_with("; the topic does not exist, so declare it in topics"), "{missing:?}");
+
+        let requested = notes([create("a").replace("Metadata", "CreateTopics")]);
+        assert!(requested[0].ends_with("; produce or manage in clients.allow would permit it"), "{requested:?}");
     }
 
     #[test]
