@@ -10,7 +10,7 @@ pub enum ConsumerLag {
     /// The settings do not ask for it, or this node is no broker.
     #[default]
     Off,
-    /// The broker has not listed its groups.
+    /// The broker does not serve, or has not listed its groups.
     Unknown,
     Read(Arc<LagReading>),
 }

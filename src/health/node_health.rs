@@ -9,7 +9,7 @@ use crate::health::probe;
 use crate::health::probe::CheckResult;
 use crate::health::snapshot::Snapshot;
 use crate::kafka::NodeId;
-use crate::quorum::{QuorumState, ResponseTimes};
+use crate::quorum::{BrokerStatus, QuorumState, ResponseTimes};
 
 /// The health of several nodes is the greatest of theirs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +69,10 @@ impl NodeHealth {
 impl Snapshot {
     pub fn leader(&self) -> Option<NodeId> {
         self.quorum.as_ref()?.leader
+    }
+
+    pub fn is_serving_broker(&self) -> bool {
+        self.broker.as_ref().is_some_and(|broker| broker.status == BrokerStatus::Unfenced)
     }
 
     /// The conditions for which `init` would refuse to start a new pod of this node.

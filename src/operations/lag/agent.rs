@@ -41,7 +41,10 @@ async fn read_repeatedly(context: &SidecarContext) {
     let mut logged = None;
     loop {
         endpoints.refresh(context);
-        let Some(own_broker) = &endpoints.own_broker else {
+        // A broker that is cut off from the controllers still lists its former groups, with frozen offsets.
+        let is_serving = context.publisher.latest().is_serving_broker();
+        let Some(own_broker) = endpoints.own_broker.as_ref().filter(|_| is_serving) else {
+            publish(context, ConsumerLag::Unknown);
             sleep(RETRY_PAUSE).await;
             continue;
         };
