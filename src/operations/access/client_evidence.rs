@@ -50,6 +50,9 @@ pub(crate) enum NeededFiles {
 /// The name for the clients that the nodes may have missed.
 pub(crate) const UNKNOWN_CLIENTS: &str = "unknown";
 
+/// The signer refuses the sidecar of an application that has left `clients.allow`, so its files never change.
+pub(crate) const RETIRED_HINT: &str = "if the application is retired, delete its pod";
+
 /// Enough to find the client.
 const MAX_ADDRESSES: usize = 3;
 
@@ -195,12 +198,11 @@ impl fmt::Display for RotationHold {
 }
 
 fn hold_for(client: &ObservedClient, cause: String) -> RotationHold {
-    let needs = match client.certificate {
-        None => Some(NeededFiles::Truststore),
-        Some(_) if is_of_pod(client) => None,
-        Some(_) => Some(NeededFiles::Certificate),
-    };
-    RotationHold { needs, ..RotationHold::new(client.principal(), cause) }
+    if is_of_pod(client) {
+        return RotationHold::new(client.principal(), format!("{cause}; {RETIRED_HINT}"));
+    }
+    let needs = if client.certificate.is_some() { NeededFiles::Certificate } else { NeededFiles::Truststore };
+    RotationHold { needs: Some(needs), ..RotationHold::new(client.principal(), cause) }
 }
 
 /// The certificate of a pod replaces none in a Secret, so it does not count.

@@ -37,7 +37,7 @@ pub(crate) use agent_reports::collect_clients;
 pub(crate) use application_pods::{QuietPeriodArgs, observe_clients, order_refresh};
 #[cfg(test)]
 pub(crate) use client_evidence::ApplicationPod;
-pub(crate) use client_evidence::{ClientEvidence, NeededFiles, RotationHold, UNKNOWN_CLIENTS};
+pub(crate) use client_evidence::{ClientEvidence, NeededFiles, RETIRED_HINT, RotationHold, UNKNOWN_CLIENTS};
 pub(crate) use commands::clients::{KubectlClientsArgs, run as show_clients};
 pub(crate) use commands::renew::run as renew_application;
 pub(crate) use commands::revoke::{KubectlRevokeArgs, run as revoke};

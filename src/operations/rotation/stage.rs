@@ -10,7 +10,7 @@ use crate::agent_api::OrderKind;
 use crate::base::reporting::BoundedText;
 use crate::certificates::AnchorFingerprints;
 use crate::health::{ClientEngineState, ClientSidecarStatus};
-use crate::operations::access::{ClientEvidence, RotationHold};
+use crate::operations::access::{ClientEvidence, RETIRED_HINT, RotationHold};
 use crate::operations::rotation::signer_order::CaRotationOrder;
 use crate::pki::Fingerprint;
 
@@ -203,7 +203,10 @@ impl StagePlanner<'_> {
                 Err(error) => format!("its sidecar does not confirm its files: {error}"),
                 Ok(status) if !has_files(status) => {
                     self.actions.push(RotationAction::Refresh { pod: pod.name.clone() });
-                    status.error.as_ref().map_or_else(|| cause.to_owned(), |error| format!("{cause}: {error}"))
+                    status
+                        .error
+                        .as_ref()
+                        .map_or_else(|| cause.to_owned(), |error| format!("{cause}: {error}; {RETIRED_HINT}"))
                 }
                 Ok(status) if status.engine == ClientEngineState::Outdated => {
                     "its Java clients have not loaded the present files".to_owned()
@@ -521,7 +524,9 @@ mod tests {
             (Some(stamped("CN=shop", "shop/job", 0)), None),
         ] {
             let observed = with_clients(all_trust_next(), &[ObservedClient { certificate, ..in_secret.clone() }]);
-            assert_eq!(next_step(&observed, &RotationOverrides::default()).holds[0].needs, want);
+            let hold = next_step(&observed, &RotationOverrides::default()).holds.remove(0);
+            assert_eq!(hold.needs, want);
+            assert_eq!(hold.cause.ends_with("delete its pod"), want.is_none(), "{hold}");
         }
     }
 
