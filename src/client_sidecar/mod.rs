@@ -91,6 +91,7 @@ pub fn run(args: &ClientSidecarArgs) -> Result<(), CommandError> {
         error: Mutex::default(),
         refresh_ordered: Notify::new(),
         is_renewal_ordered: AtomicBool::new(false),
+        renewal_token: Mutex::default(),
     });
     program::block_on_server(async {
         let stop = program::termination_signal()?;

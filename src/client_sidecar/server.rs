@@ -18,11 +18,13 @@ use crate::base::{Reason, lock, network};
 use crate::client_sidecar::application_folder::{ClientFolder, InstalledClient};
 use crate::client_sidecar::renewal;
 use crate::clients::PresentedCertificate;
-use crate::health::{CLIENT_REFRESH_PATH, CLIENT_RENEW_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus};
-use crate::pki::Certificate;
+use crate::health::{
+    CLIENT_REFRESH_PATH, CLIENT_RENEW_PATH, CLIENT_STATUS_PATH, ClientSidecarStatus, RENEWAL_TOKEN_LABEL,
+};
+use crate::pki;
+use crate::pki::{Certificate, Fingerprint};
 
 /// What the loop and the port share.
-#[derive(Debug)]
 pub(crate) struct ClientSidecarState {
     pub pod_uid: BoundedText,
     pub folder: ClientFolder,
@@ -31,6 +33,8 @@ pub(crate) struct ClientSidecarState {
     pub refresh_ordered: Notify,
     /// Whether the next refresh must replace the leaf.
     pub is_renewal_ordered: AtomicBool,
+    /// What the next order to renew must present.
+    pub renewal_token: Mutex<Option<String>>,
 }
 
 /// A response needs only one small file in memory.
@@ -59,6 +63,10 @@ fn respond(state: &ClientSidecarState, request: &Request<Bytes>) -> HttpResponse
         (&Method::GET, CLIENT_STATUS_PATH) => {}
         (&Method::POST, CLIENT_REFRESH_PATH) => state.refresh_ordered.notify_one(),
         (&Method::POST, CLIENT_RENEW_PATH) => {
+            if !redeem_token(state, request.uri().query().unwrap_or_default()) {
+                let message = "want the token from the sidecar's log".to_owned();
+                return refusal(StatusCode::FORBIDDEN, Reason::TokenMissing, message);
+            }
             state.is_renewal_ordered.store(true, Ordering::Relaxed);
             state.refresh_ordered.notify_one();
         }
@@ -82,6 +90,23 @@ fn respond(state: &ClientSidecarState, request: &Request<Bytes>) -> HttpResponse
         error: lock(&state.error).clone(),
     };
     network::response(StatusCode::OK, "application/json", json!(status).to_string())
+}
+
+/// A token is valid once, because the application may capture the traffic of its pod. Each refusal logs the token, so
+/// that a rotation of the log does not lose it.
+fn redeem_token(state: &ClientSidecarState, given: &str) -> bool {
+    let mut token = lock(&state.renewal_token);
+    // The time that a comparison of hashes takes reveals nothing about the token.
+    if token.take_if(|token| Fingerprint::of(token.as_bytes()) == Fingerprint::of(given.as_bytes())).is_some() {
+        return true;
+    }
+    if token.is_none() {
+        *token = pki::random_hex().ok();
+    }
+    if let Some(token) = token.as_deref() {
+        tracing::warn!(reason = Reason::TokenMissing.name(), "a renewal was requested; {RENEWAL_TOKEN_LABEL}{token}");
+    }
+    false
 }
 
 fn refusal(status: StatusCode, reason: Reason, message: String) -> HttpResponse {

@@ -46,4 +46,16 @@ pub const CLIENT_STATUS_PATH: &str = "/v1/client/status";
 pub const CLIENT_REFRESH_PATH: &str = "/v1/client/refresh";
 
 /// The same, but the sidecar also replaces a certificate that is still current.
+///
+/// A new certificate ends a revocation, and the application reaches the port just as a port-forward does. So the query
+/// must be a token from the sidecar's log, which the application's container cannot read.
 pub const CLIENT_RENEW_PATH: &str = "/v1/client/renew";
+
+/// The words before that token in the log.
+pub const RENEWAL_TOKEN_LABEL: &str = "the token for one renewal is ";
+
+/// The last token in the log of a sidecar.
+pub fn renewal_token_in(log: &str) -> Option<&str> {
+    let (_, rest) = log.rsplit_once(RENEWAL_TOKEN_LABEL)?;
+    rest.split(|next: char| !next.is_ascii_hexdigit()).next()
+}

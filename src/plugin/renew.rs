@@ -24,7 +24,7 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
 
 One pod renews first. When it is verified, all others renew at once. If it fails, they are skipped.
 Required permissions: list pods; get and create pods/portforward; with --pod of an application, get that pod and \
-forward its port.
+its log, and forward its port.
 Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
 #[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod"]))]
 pub(crate) struct KubectlRenewArgs {
@@ -65,10 +65,13 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRenewArgs) -> Result<(), 
         let waits = args.wait || args.all || args.pod.is_some() || agents.len() > 1;
         on_call::send_to_each(&agents, &order, waits.then_some(args.timeout), args.keep_going).await
     });
-    result.map_err(|error| match error.reason() {
-        Reason::ClusterNotFound | Reason::PodNotFound if !args.all && args.pod.is_none() => error.with_notes(vec![
-            Severity::Note.label("for an application, want --pod NAMESPACE/NAME, and the cluster's namespace in -n"),
-        ]),
-        _ => error,
-    })
+    result.map_err(|error| if args.all { error } else { with_hint(error) })
+}
+
+fn with_hint(error: CommandError) -> CommandError {
+    if !matches!(error.reason(), Reason::ClusterNotFound | Reason::PodNotFound) {
+        return error;
+    }
+    let hint = "for an application, want --pod NAMESPACE/NAME, and the cluster's namespace in -n";
+    error.with_notes(vec![Severity::Note.label(hint)])
 }

@@ -12,7 +12,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use kraftlet::base::HasReason;
 use kraftlet::clients::PresentedCertificate;
 use kraftlet::cluster::{BUILT_IN_JAR, parse_settings};
-use kraftlet::health::{ClientEngineState, ClientSidecarStatus};
+use kraftlet::health::{ClientEngineState, ClientSidecarStatus, renewal_token_in};
 use kraftlet::pki;
 use kraftlet::pki::{Certificate, ExtendedKeyUsage, StorePassword};
 use serde_json::json;
@@ -152,14 +152,28 @@ impl RunningSidecar {
         self.log.read_line(&mut line).unwrap();
         line
     }
+
+    /// Orders a renewal that must be refused, and returns the token that the log then has.
+    fn token_after_refusal(&mut self, port: u16, query: &str) -> String {
+        let response = send(port, &format!("POST /v1/client/renew{query}"));
+        assert!(response.starts_with("HTTP/1.1 403"), "{response}");
+        let mut lines = (&mut self.log).lines().map(Result::unwrap);
+        let token = lines.find_map(|line| renewal_token_in(&line).map(str::to_owned)).unwrap();
+        assert!(!response.contains(&token), "{response}");
+        token
+    }
 }
 
-fn request(port: u16, method_and_path: &str) -> ClientSidecarStatus {
+fn send(port: u16, method_and_path: &str) -> String {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     write!(stream, "{method_and_path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
-    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+    response
+}
+
+fn request(port: u16, method_and_path: &str) -> ClientSidecarStatus {
+    serde_json::from_str(send(port, method_and_path).split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
 fn refresh_until(port: u16, what: &str, holds: impl Fn(&ClientSidecarStatus) -> bool) -> ClientSidecarStatus {
@@ -209,7 +223,8 @@ fn ordered_renewal_outlasts_a_refusal_and_has_a_new_key() {
     let port = port_in(&mut sidecar.log);
 
     application.set_clients("");
-    let before = request(port, "POST /v1/client/renew");
+    let token = sidecar.token_after_refusal(port, "");
+    let before = request(port, &format!("POST /v1/client/renew?{token}"));
     wait_for("the refusal", || request(port, "GET /v1/client/status").error);
     application.set_clients(ALLOWED);
     let after = refresh_until(port, "a new leaf", |status| status.leaf != before.leaf);
@@ -218,6 +233,21 @@ fn ordered_renewal_outlasts_a_refusal_and_has_a_new_key() {
     assert_eq!(after.leaf, Some(PresentedCertificate::of(&renewed)));
     assert_eq!(after.serials.first(), before.serials.first());
     assert_ne!(renewed.public_key(), first.public_key());
+}
+
+#[test]
+fn renewal_needs_an_unused_token_from_the_log() {
+    let application = Application::new(ALLOWED, &[]);
+    application.run_init();
+    let mut sidecar = application.start(&[]);
+    let port = port_in(&mut sidecar.log);
+
+    let token = sidecar.token_after_refusal(port, "?");
+    for query in [String::new(), format!("?{}", &token[..31]), format!("?{token}0")] {
+        assert_eq!(sidecar.token_after_refusal(port, &query), token);
+    }
+    request(port, &format!("POST /v1/client/renew?{token}"));
+    assert_ne!(sidecar.token_after_refusal(port, &format!("?{token}")), token);
 }
 
 #[test]

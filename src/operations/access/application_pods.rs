@@ -99,15 +99,19 @@ async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Ve
     });
     let queries = Vec::from_iter(pods.iter().map(|pod| query_pod(session, namespace, pod)));
     let responses = program::run_concurrently(MAX_CONCURRENT_QUERIES, queries).await;
-    let cluster = format!("{own_namespace}.{}", session.cluster);
     let mut applications: Vec<ApplicationPod> = pods
         .iter()
         .zip(responses)
         .map(|(pod, status)| ApplicationPod { name: format!("{namespace}/{}", object_name(pod)), status })
         .collect();
     // The namespace may have several clusters.
-    applications.retain(|pod| !pod.status.as_ref().is_ok_and(|status| status.cluster != cluster));
+    applications.retain(|pod| pod.status.as_ref().ok().is_none_or(|status| is_of_cluster(status, session)));
     Ok(applications)
+}
+
+/// Whether the sidecar gets its certificates for the cluster of this session.
+pub(super) fn is_of_cluster(status: &ClientSidecarStatus, session: &ClusterSession) -> bool {
+    status.cluster == format!("{}.{}", session.api.namespace(), session.cluster)
 }
 
 /// A pod that has ended needs no files, and one that has not started will get the present ones.

@@ -44,7 +44,7 @@ pub(crate) async fn observe(
     }
     if target.has_sidecar {
         match application_pods::query_pod(session, namespace, &pod).await {
-            Ok(status) if status.cluster == format!("{}.{}", session.api.namespace(), session.cluster) => {
+            Ok(status) if application_pods::is_of_cluster(&status, session) => {
                 target.leaf = status.leaf;
                 target.serials = status.serials;
             }
