@@ -85,6 +85,7 @@
 //! | [`operations::outage`] | the partitions that clients cannot use |
 //! | [`operations::recovery`] | the recovery of a lost quorum |
 //! | [`operations::properties`] | the properties that change without a restart |
+//! | [`operations::declarations`] | the topics of the settings, and the SCRAM users of a Secret |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |
 //! | [`operations::lag`] | the lag of consumer groups, for the metrics |
 //! | [`operations::rotation`] | the rotation of a CA on call |

@@ -7,7 +7,7 @@ use kraftlet::kafka::{MetadataRecord, contains_batch, first_records, read_batch}
 
 fuzz_target!(|bytes: &[u8]| {
     let _ = contains_batch(bytes);
-    for record in first_records(bytes) {
+    for record in first_records(bytes.to_vec()) {
         let _ = MetadataRecord::decode(&record);
     }
     let mut rest = bytes;

@@ -11,5 +11,7 @@
 - pools.statefulSet
 - quorum.initialControllers
 - scramUsers
+- scramUsersFolder
 - storage.formatEmptyDiskOf
 - strictProperties
+- topics

@@ -14,6 +14,10 @@ settings:
   #     log.retention.hours: 168
   #     auto.create.topics.enable: false
 
+  # The agents create these topics, add partitions and set the configs. They never delete a topic.
+  # topics:
+  # - {name: orders, partitions: 6, config: {retention.ms: 2592000000}}
+
   # ACLs. Kafka denies all other clients, unless you set `authorizer: none`. The pods of a service account also get a certificate for mTLS.
   # clients:
   #   allow:
@@ -29,6 +33,9 @@ settings:
 
 # Listeners beside those, such as [{name: PARTNERS, port: 9094, for: [clients]}].
 extraListeners: []
+
+# The name of a Secret that the SCRAM logins follow. Each key is a user, and its value the password: docs/how-to/sasl.md.
+scramSecret: ""
 
 # The name of the cluster and of its objects is fullnameOverride, or that of the release followed by nameOverride. It cannot change later.
 # As a dependency, the chart also takes `enabled` for its condition, global.imageRegistry and global.imagePullSecrets.

@@ -592,6 +592,23 @@ tests:
         description: 1 nodes of events in kafka use another value than the settings.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletpropertynotapplied
+- name: a declaration stays unapplied
+  interval: 1m
+  input_series:
+  - {series: 'kraftlet_conditions{job="kraftlet", namespace="kafka", kafka_cluster="events", pod="events-0", instance="events-0:9640", reason="DeclarationNotApplied"}', values: "2x60"}
+  alert_rule_test:
+  - {alertname: KraftletDeclarationNotApplied, eval_time: 25m}
+  - alertname: KraftletDeclarationNotApplied
+    eval_time: 35m
+    exp_alerts:
+    - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
+      exp_annotations:
+        summary: A declared topic or user of events is not applied
+        description: >-
+          events in kafka differs from its declared topics or SCRAM users. A topic may keep its records for another time than
+          declared, and a client may be unable to log in.
+        runbook: kubectl kraftlet doctor
+        runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
 - name: one pod is not restarted for a day
   interval: 1m
   input_series:

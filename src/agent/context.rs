@@ -18,7 +18,8 @@ use crate::agent_api::AgentTarget;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
 use crate::cluster::{
-    ClientAuth, ClientRights, ClusterNode, ReloadSetting, ScaleDownPolicy, ScaleDownRequest, WantedProperties,
+    ClientAuth, ClientRights, ClusterNode, DeclaredTopics, FollowedUsers, ReloadSetting, ScaleDownPolicy,
+    ScaleDownRequest, WantedProperties,
 };
 use crate::health::Watchdog;
 use crate::kafka::{Endpoint, EndpointTls, KafkaVersion, NodeId};
@@ -66,6 +67,9 @@ pub(crate) struct NodeState {
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// From the settings loop for the rights loop. `None` if the settings are refused, or have no authorizer.
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
+    /// These two are from the settings loop, for the loops that apply them. `None` if the settings are refused, or have none.
+    pub topics: watch::Sender<Option<Arc<DeclaredTopics>>>,
+    pub followed_users: watch::Sender<Option<FollowedUsers>>,
     /// From the settings loop for the config loop. `None` if the settings are refused.
     pub properties: watch::Sender<Option<Arc<WantedProperties>>>,
     /// The keys among them that the agent leaves to the next restart of the pod.
@@ -103,6 +107,8 @@ impl NodeState {
             scale_down: watch::Sender::default(),
             scale_down_policy: watch::Sender::default(),
             rights: watch::Sender::default(),
+            topics: watch::Sender::default(),
+            followed_users: watch::Sender::default(),
             properties: watch::Sender::default(),
             awaiting_restart: watch::Sender::default(),
             exports_lag: watch::Sender::default(),

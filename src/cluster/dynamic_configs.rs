@@ -161,11 +161,15 @@ impl ConfigTool {
         command(&self.to_brokers, "--entity-default", &format!("--add-config {key}={value}"))
     }
 
-    /// The command that sets a value of the cluster, or of the node in this pod. The tool takes a list in brackets.
+    /// The command that sets a value of the cluster, or of the node in this pod.
     pub fn set(&self, node_id: NodeId, source: ConfigSource, key: &str, value: &str) -> String {
-        let is_list = value.is_empty() || value.contains(',');
-        let assignment = if is_list { format!("'{key}=[{value}]'") } else { format!("{key}={value}") };
-        self.alter(node_id, source, &format!("--add-config {assignment}"))
+        self.alter(node_id, source, &add_config(key, value))
+    }
+
+    /// The command that sets a value of a topic, or deletes it.
+    pub fn alter_topic(&self, topic: &str, key: &str, value: Option<&str>) -> String {
+        let change = value.map_or_else(|| format!("--delete-config {key}"), |value| add_config(key, value));
+        format!("{} --alter --topic {topic} {change}", self.to_brokers)
     }
 
     /// The command that deletes values of the cluster, or of the node in this pod.
@@ -184,6 +188,12 @@ impl ConfigTool {
 
 pub fn config_number(synonym: &ConfigSynonym) -> Option<u64> {
     synonym.value.as_ref()?.trim().parse().ok()
+}
+
+/// The tool takes a list in brackets.
+fn add_config(key: &str, value: &str) -> String {
+    let is_list = value.is_empty() || value.contains(',');
+    if is_list { format!("--add-config '{key}=[{value}]'") } else { format!("--add-config {key}={value}") }
 }
 
 fn command(tool: &str, entity: &str, change: &str) -> String {

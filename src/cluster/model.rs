@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
 use std::slice;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -14,6 +15,7 @@ use crate::cluster::accepted_loss::AcceptedLoss;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
+use crate::cluster::declared_topics::DeclaredTopics;
 use crate::cluster::identity::{ClusterIdentity, IDENTITY_KEY};
 use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::ClientAuth;
@@ -50,6 +52,7 @@ pub struct Cluster {
     /// `None` if no pod of an application gets a certificate.
     pub clients: Option<ClientPolicy>,
     pub rights: Arc<ClientRights>,
+    pub topics: Arc<DeclaredTopics>,
     pub templates: Templates,
     /// If set, it replaces the namespace of the pod.
     pub namespace: Option<String>,
@@ -95,6 +98,7 @@ pub struct Templates {
     pub log_dirs: Vec<Template>,
     pub metadata_log_dir: Option<Template>,
     pub run_folder: Template,
+    pub scram_users_folder: Option<Template>,
 }
 
 /// A Kafka node: the one in this pod, or one of its peers.
@@ -379,6 +383,11 @@ impl Cluster {
             TemplateVariable::HostIp => node.host_ip.map(|ip| ip.to_string()).ok_or_else(|| missing(HOST_IP_VARIABLE)),
             TemplateVariable::NodeName => node.kubernetes_node.clone().ok_or_else(|| missing("NODE_NAME")),
         })
+    }
+
+    /// The directory with the metadata log of `node`.
+    pub fn metadata_folder_of(&self, node: &ClusterNode) -> Option<PathBuf> {
+        self.render(self.templates.metadata_folder()?, node).ok().map(PathBuf::from)
     }
 
     /// The certificate of a listener, if it has TLS.

@@ -10,11 +10,15 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::cluster::client_settings::ClientSettings;
+use crate::cluster::declared_topics::TopicSettings;
 use crate::cluster::listener_settings::{ListenerSettings, MAX_ENTRIES, SaslMechanism, default_listeners};
 use crate::cluster::source::SourceSettings;
 
 /// The limit for properties, users and pods: more than Kafka has keys, or a cluster nodes that fail at the same time.
 const MAX_NAMES: usize = 1000;
+
+/// The limits of the whole file allow about 1,500 entries with two configs each.
+const MAX_TOPICS: usize = 5000;
 
 /// Kubernetes' default, 30 s, is too short for a broker that waits for others and then transfers its leaderships.
 pub const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS: u32 = 300;
@@ -99,6 +103,14 @@ pub(crate) struct ClusterSettings {
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub scram_users: Vec<ScramUserSettings>,
+    /// The folder where Kafka's container has mounted a Secret. Each key is a SCRAM user, and its value the password. The
+    /// logins follow the Secret. A template, as `host`.
+    #[serde(default)]
+    pub scram_users_folder: Option<String>,
+    /// The topics that the agents create and configure. They never delete one.
+    #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_TOPICS))]
+    pub topics: Vec<TopicSettings>,
     /// Properties for server.properties, except for those that kraftlet sets itself.
     #[serde(default)]
     pub properties: PropertiesByRole,

@@ -10,6 +10,7 @@ use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
 use crate::cluster::client_settings::ClientFinding;
+use crate::cluster::declared_topics::DeclaredTopics;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, FormedMark, QuorumVoters, Templates};
@@ -57,6 +58,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             certificates,
             clients,
             rights: rights.into(),
+            topics: DeclaredTopics::new(settings.topics, kafka_version).into(),
             templates,
             name: settings.name,
             namespace: settings.namespace,
@@ -278,6 +280,8 @@ impl SettingsValidator<'_> {
         let storage = &settings.storage;
         let bind_host = self.parse(&["bindHost"], &settings.bind_host);
         let run_folder = self.path_template(&["runFolder"], &settings.run_folder);
+        let scram_users_folder =
+            settings.scram_users_folder.as_ref().and_then(|text| self.path_template(&["scramUsersFolder"], text));
         let path = ["storage", "metadataLogDir"];
         let metadata_log_dir = storage.metadata_log_dir.as_ref().and_then(|text| self.path_template(&path, text));
         if storage.log_dirs.is_empty() {
@@ -292,7 +296,14 @@ impl SettingsValidator<'_> {
             }
             log_dirs.extend(self.path_template(&path, text));
         }
-        Some(Templates { host: host?, bind_host: bind_host?, log_dirs, metadata_log_dir, run_folder: run_folder? })
+        Some(Templates {
+            host: host?,
+            bind_host: bind_host?,
+            log_dirs,
+            metadata_log_dir,
+            run_folder: run_folder?,
+            scram_users_folder,
+        })
     }
 
     /// A path in Kafka's configuration. It must be absolute, and must not contain a comma, which separates the

@@ -40,8 +40,8 @@ pub use public_snapshot::public_snapshot;
 pub use restart_symptoms::StartPeriod;
 pub use snapshot::{
     AccessSnapshot, AgentEvent, AgentInfo, AgentMode, AnchorSnapshot, CertificateSnapshot, ChannelKind,
-    ChannelSnapshot, ClusterMembers, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo, PropertiesSnapshot,
-    RecentItems, RenewalOutcome, RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
+    ChannelSnapshot, ClusterMembers, DeclarationSnapshot, InstalledLeaf, LeafInUse, LogDirSnapshot, NodeInfo,
+    PropertiesSnapshot, RecentItems, RenewalOutcome, RenewalPhase, RightsSnapshot, Snapshot, UnfinishedChanges,
 };
 pub use status_document::{
     DocumentError, MAX_BYTES, StopReport, parse_log_ends, parse_order, parse_status, parse_stop, parse_stop_report,

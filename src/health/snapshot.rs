@@ -105,6 +105,9 @@ pub struct Snapshot {
     /// `None` if the settings are refused. An attached agent reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub properties: Option<PropertiesSnapshot>,
+    /// By the name of the setting: `topics` and `scramUsersFolder`. Only brokers report them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub declarations: BTreeMap<String, DeclarationSnapshot>,
     pub conditions: Vec<HealthCondition>,
     #[serde(default)]
     pub events: RecentItems<AgentEvent>,
@@ -160,6 +163,19 @@ pub struct PropertiesSnapshot {
     /// Names the first line for records that has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_line: Option<BoundedText>,
+}
+
+/// The topics or the SCRAM users that this pod has mounted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DeclarationSnapshot {
+    /// That of the users is a hash with a secret key; `None` without that key, or without users.
+    pub revision: Option<Fingerprint>,
+    pub declared: usize,
+    /// How many of them Kafka has. Only the agent that writes checks that.
+    pub applied: Option<usize>,
+    /// The first difference, or why the agent waits.
+    pub obstacle: Option<BoundedText>,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One
@@ -458,6 +474,7 @@ impl Snapshot {
             access: None,
             rights: None,
             properties: None,
+            declarations: BTreeMap::new(),
             conditions: Vec::new(),
             events: RecentItems::default(),
             orders: RecentItems::default(),

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, QuorumVoters};
+use crate::cluster::{Cluster, QuorumVoters, topic_refusals};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set};
@@ -41,6 +41,16 @@ pub fn plan_unrequested(request: &AdmissionRequest) -> InjectionPlan {
         warnings.extend(settings_warnings::of_settings(&cluster, &request.namespace));
     }
     InjectionPlan { operations: Vec::new(), warnings }
+}
+
+/// Refuses entries of `topics` that Kafka would, in settings that replace no others.
+pub fn check_new_topics(cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    let messages = Vec::from_iter(topic_refusals(None, cluster).into_iter().map(|refusal| refusal.message));
+    if messages.is_empty() {
+        Ok(())
+    } else {
+        Err(InjectionRefusal::new(Reason::SettingsInvalid, messages.join(". Also: ")))
+    }
 }
 
 /// The pod, or the template of a StatefulSet.

@@ -203,6 +203,7 @@ impl ManifestDocument<'_> {
 impl ManifestObject<'_> {
     /// `None` if no pod requests kraftlet. Leaves out the warnings that only ask for the webhook.
     fn check(&self, context: &ManifestContext<'_>, warnings: &mut Vec<String>) -> Result<Option<()>, InjectionRefusal> {
+        self.check_topics(context)?;
         let Some(ObjectPlan { mut plan, .. }) = self.plan(context)? else {
             warnings.extend(self.settings_warnings(context, false));
             return Ok(None);
@@ -217,6 +218,19 @@ impl ManifestObject<'_> {
         // The refusal ends with its reason.
         let reason = Reason::PropertiesInvalid;
         Err(self.refusal(reason, plan.warnings.join("; ").replace(&format!(" [{reason}]"), "")))
+    }
+
+    /// For the ConfigMap of the settings, or for a pod whose settings are not in the manifests.
+    fn check_topics(&self, context: &ManifestContext<'_>) -> Result<(), InjectionRefusal> {
+        let cluster = match self.pod() {
+            Some((_, pod)) => annotation(pod, CLUSTER_ANNOTATION).and(context.inputs.settings.clone()),
+            None if text(self.value, "kind") == Some("ConfigMap") => {
+                context.index.settings(context.namespace(self.value), object_name(self.value)).ok()
+            }
+            None => None,
+        };
+        let checked = cluster.map_or(Ok(()), |cluster| admission::check_new_topics(&cluster));
+        checked.map_err(|refusal| self.refusal(refusal.reason(), refusal))
     }
 
     fn check_start(&self, context: &ManifestContext<'_>) -> Result<(), InjectionRefusal> {

@@ -37,7 +37,7 @@ mod manifest_index;
 mod manifests;
 
 pub(crate) use admission::stateful_set_warnings;
-pub use admission::{plan_attached, plan_pod, plan_template, plan_unrequested, requested_injection};
+pub use admission::{check_new_topics, plan_attached, plan_pod, plan_template, plan_unrequested, requested_injection};
 pub use admission_policy::admission_policies;
 pub use admission_review::{AdmissionRequest, parse_review, plan_annotation, render_review};
 pub use agent_containers::{InjectionConfig, needs_signer};

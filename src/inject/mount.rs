@@ -180,6 +180,8 @@ fn settings_files(cluster: &Cluster) -> Vec<NeededPath> {
     let users = cluster.scram_users.iter().map(|user| &user.password_file);
     files.extend(login.chain(users).map(|file| NeededPath::required(file, a_file)));
     files.push(NeededPath::Optional(cluster.properties_folder.clone()));
+    // The setting may be stored before the template has the mount.
+    files.extend(cluster.templates.scram_users_folder.iter().map(|folder| NeededPath::Optional(folder.to_string())));
     files
 }
 

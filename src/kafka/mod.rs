@@ -18,7 +18,8 @@ pub use formats::checkpoint::{
     encode_bootstrap_checkpoint, encode_first_snapshot,
 };
 pub use formats::config_names::{
-    ConfigLineEffect, config_key, config_line_effect, dynamic_keys, is_key_of_any_release, supported_keys,
+    ConfigLineEffect, broker_key_of, config_key, config_line_effect, dynamic_keys, expected_value,
+    is_key_of_any_release, supported_keys, topic_keys, topic_synonyms,
 };
 pub use formats::features::{default_levels, feature_levels};
 pub use formats::jaas::{JaasEntry, JaasError};
@@ -36,7 +37,8 @@ pub use protocol::configs::{
     MIN_INSYNC_REPLICAS, decode_alter_config, decode_dynamic_config, decode_topic_configs, parse_min_insync_replicas,
 };
 pub use protocol::connection::{
-    CLIENT_TIMEOUT, KafkaConnection, describe_log_dirs, describe_quorum, random_cluster_id, random_directory_id,
+    CLIENT_TIMEOUT, KafkaConnection, describe_log_dirs, describe_quorum, random_bytes, random_cluster_id,
+    random_directory_id,
 };
 pub use protocol::connection_error::ConnectionError;
 pub use protocol::describe_cluster::{EndpointType, ListedBroker, decode_describe_cluster};
@@ -58,6 +60,8 @@ pub use protocol::requests::{
     ApiVersions, ErrorCode, KafkaApi, NodeFeatures, ResponseError, check_error_code, decode_api_versions,
 };
 pub use protocol::sasl::{LoginMechanism, SaslLogin, decode_sasl_authenticate, decode_sasl_handshake};
+pub use protocol::scram_logins::{ScramLogin, ScramLogins, ScramUpsertion};
+pub use protocol::topic_changes::{NewTopic, Rejections, TOPICS_PER_CHANGE};
 pub use protocol::topics::{TopicDescription, TopicPartitionInfo, TopicReference, decode_metadata_topics};
 pub use protocol::update_features::decode_update_features;
 pub use scram::{ScramClientFirst, ScramCredential, ScramMechanism, deterministic_salt};

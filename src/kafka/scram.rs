@@ -70,6 +70,13 @@ impl ScramMechanism {
     pub fn from_code(code: i8) -> Option<Self> {
         Self::ALL.iter().copied().find(|mechanism| *mechanism as i8 == code)
     }
+
+    fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {
+        match self {
+            Self::Sha256 => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
+            Self::Sha512 => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
+        }
+    }
 }
 
 impl<'a> ScramClientFirst<'a> {
@@ -132,18 +139,9 @@ impl ScramClientFinal {
 }
 
 impl ScramKeys {
-    /// Like Kafka, uses the password unchanged (UTF-8 without SASLprep), and accepts 4096 to 16384 iterations.
     fn derive(mechanism: ScramMechanism, password: &[u8], salt: &[u8], iterations: u32) -> Result<Self, ReportedError> {
-        let rounds = NonZeroU32::new(iterations).filter(|_| (4096..=16384).contains(&iterations)).ok_or_else(|| {
-            let message = format!("SCRAM iterations are {iterations}; want 4096 to 16384");
-            ReportedError::new(Reason::ScramIterationsOutOfRange, message)
-        })?;
-        let (hmac, pbkdf2) = match mechanism {
-            ScramMechanism::Sha256 => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
-            ScramMechanism::Sha512 => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
-        };
-        let mut salted_password = Zeroizing::new(vec![0; hmac.digest_algorithm().output_len()]);
-        pbkdf2::derive(pbkdf2, rounds, salt, password, &mut salted_password);
+        let salted_password = salt_password(mechanism, password, salt, iterations)?;
+        let (hmac, _) = mechanism.algorithms();
         let key = hmac::Key::new(hmac, &salted_password);
         let derive_key = |label: &[u8]| Zeroizing::new(hmac::sign(&key, label).as_ref().to_vec());
         let client_key = derive_key(b"Client Key");
@@ -163,6 +161,11 @@ impl ScramCredential {
         let ScramKeys { stored_key, server_key, .. } = ScramKeys::derive(mechanism, password, salt, iterations)?;
         let (name, salt) = (name.to_owned(), salt.to_vec());
         Ok(Self { mechanism, name, salt, stored_key, server_key, iterations: iterations.cast_signed() })
+    }
+
+    pub fn has_password(&self, password: &str) -> bool {
+        let keys = ScramKeys::derive(self.mechanism, password.as_bytes(), &self.salt, self.iterations.cast_unsigned());
+        keys.is_ok_and(|keys| keys.stored_key == self.stored_key)
     }
 }
 
@@ -197,6 +200,23 @@ pub fn deterministic_salt(cluster_id: &ClusterId, mechanism: ScramMechanism, nam
         context.update(part.as_bytes());
     }
     context.finish().as_ref().to_vec()
+}
+
+/// Like Kafka, uses the password unchanged (UTF-8 without SASLprep), and accepts 4096 to 16384 iterations.
+pub(super) fn salt_password(
+    mechanism: ScramMechanism,
+    password: &[u8],
+    salt: &[u8],
+    iterations: u32,
+) -> Result<Zeroizing<Vec<u8>>, ReportedError> {
+    let rounds = NonZeroU32::new(iterations).filter(|_| (4096..=16384).contains(&iterations)).ok_or_else(|| {
+        let message = format!("SCRAM iterations are {iterations}; want 4096 to 16384");
+        ReportedError::new(Reason::ScramIterationsOutOfRange, message)
+    })?;
+    let (hmac, pbkdf2) = mechanism.algorithms();
+    let mut salted_password = Zeroizing::new(vec![0; hmac.digest_algorithm().output_len()]);
+    pbkdf2::derive(pbkdf2, rounds, salt, password, &mut salted_password);
+    Ok(salted_password)
 }
 
 fn malformed(which: &str) -> ReportedError {

@@ -36,7 +36,7 @@ pub fn password_warning(path: &Path) -> Option<Finding> {
     Some(property_warning(Reason::TextSuspicious, &message))
 }
 
-fn parse_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
+pub(crate) fn parse_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
     let text = Zeroizing::new(decode_text(bytes).map_err(|error| error.to_string())?.into_owned());
     let text = text.trim_end_matches(['\r', '\n']);
     if text.is_empty() {

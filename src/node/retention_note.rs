@@ -7,7 +7,7 @@
 //! This file does I/O.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +56,7 @@ impl RetentionNote {
     /// `None` for a node that is no broker.
     pub fn of(inputs: &NodeInputs) -> Option<Self> {
         let NodeInputs { cluster, node, cluster_id, .. } = inputs;
-        let folder = cluster.render(cluster.templates.metadata_folder()?, node).ok()?;
-        let note = Self { file: Path::new(&folder).join(FILE), cluster_id: cluster_id.clone() };
+        let note = Self { file: cluster.metadata_folder_of(node)?.join(FILE), cluster_id: cluster_id.clone() };
         node.pool.roles.is_broker().then_some(note)
     }
 

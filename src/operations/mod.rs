@@ -19,6 +19,7 @@ pub mod replacement;
 pub mod outage;
 pub mod recovery;
 pub mod properties;
+pub mod declarations;
 pub mod access;
 pub mod lag;
 pub mod rotation;

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::base::reporting::BoundedText;
 use crate::on_call;
 use crate::on_call::{AgentResponse, Cell, StatusView};
-use crate::operations::{access, properties};
+use crate::operations::{access, declarations, properties};
 use crate::plugin::all_clusters;
 use crate::program::{CommandError, CommandOutput, OutputFormat};
 use crate::session::{
@@ -93,6 +93,7 @@ async fn settings_progress(session: &ClusterSession, responses: &[AgentResponse]
     let lines = [
         access::rights_progress(&stored.cluster, &snapshots),
         properties::properties_progress(&stored.cluster, &snapshots),
+        declarations::declarations_progress(&stored.cluster, &snapshots),
     ];
     lines.into_iter().flatten().reduce(|first, second| first + &second)
 }

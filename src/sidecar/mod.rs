@@ -40,7 +40,7 @@ use crate::agent_api::{AgentServerContext, PeerCheckRequest};
 use crate::base::Reason;
 use crate::kubernetes::RUN_FOLDER_VARIABLE;
 use crate::node::{AttachArgs, DiskNote, InputArgs};
-use crate::operations::{access, lag, membership, recovery};
+use crate::operations::{access, declarations, lag, membership, recovery};
 use crate::program::{CommandError, Exit, LogFormat, LogLevelArgs};
 use crate::quorum::ProgressResult;
 use crate::sidecar::quorum::stop_check::StopCheck;
@@ -161,6 +161,8 @@ async fn run_loops(
     loops.spawn_local(config_loop::run(Rc::clone(&context)));
     loops.spawn_local(access::run_loop(Rc::clone(&context), inputs.settings.clone(), received_access_requests));
     loops.spawn_local(access::run_rights_loop(Rc::clone(&context)));
+    loops.spawn_local(declarations::run_topic_loop(Rc::clone(&context)));
+    loops.spawn_local(declarations::run_user_loop(Rc::clone(&context)));
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));
     loops.spawn_local(lag::run_loop(Rc::clone(&context)));
     loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs, is_new_pod));

@@ -1,6 +1,6 @@
 //! The loop that compares the present settings with the properties that Kafka was started with.
 //!
-//! It passes rights and properties to the loops that apply them. Kafka keeps most of the properties that it was
+//! It passes rights, topics, users and properties to the loops that apply them. Kafka keeps most of the properties that it was
 //! started with. A pending restart is shown in the status and is no condition. Settings and mounted
 //! certificates that `init` would refuse are a condition at once: the pod runs, but cannot start again.
 //!
@@ -22,8 +22,8 @@ use crate::agent::{BackgroundTask, SidecarContext};
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster::{
-    Authorizer, ClientRights, Cluster, PoolSize, QuorumVoters, ScaleDownPolicy, ServerProperties, WantedProperties,
-    property_differences,
+    Authorizer, ClientRights, Cluster, FollowedUsers, PoolSize, QuorumVoters, ScaleDownPolicy, ServerProperties,
+    WantedProperties, property_differences,
 };
 use crate::node::{InputArgs, NodeInputs, PresentSettings, RetentionNote};
 use crate::operations::recovery;
@@ -155,6 +155,11 @@ impl PublishedSettings {
 
         let accepted = if comparison.is_ok() { present.ok() } else { None };
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
+        let topics = accepted.as_ref().map(|cluster| Arc::clone(&cluster.topics));
+        send_if_changed(&context.state.topics, topics.filter(|topics| !topics.entries.is_empty()));
+        let NodeInputs { node, server_properties, .. } = started_with;
+        let users = accepted.as_ref().and_then(|cluster| FollowedUsers::of(cluster, node, server_properties));
+        send_if_changed(&context.state.followed_users, users);
         if let Some(present) = &accepted {
             send_if_changed(&context.state.exports_lag, present.consumer_lag_metrics);
             let pool = present.pool(&started_with.node.pool.stateful_set).unwrap_or(&started_with.node.pool);

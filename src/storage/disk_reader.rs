@@ -3,7 +3,6 @@
 //! This file does I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -16,13 +15,13 @@ use serde_json::Value;
 
 use crate::base::disk::{FileContent, SymlinkHandling, parent_dir};
 use crate::base::{Reason, ReportedError, disk};
-use crate::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, MetaProperties, MetadataVersion};
-use crate::storage::file_names::{SubDirectoryType, base_offset};
+use crate::kafka::{BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, METADATA_PARTITION, MetaProperties};
+use crate::storage::file_names::SubDirectoryType;
 use crate::storage::observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
     ObservedStorage, ProcessUser, UnusedLogDir, WriteAccess,
 };
-use crate::storage::{empty_files, file_names, finalized_level};
+use crate::storage::{empty_files, file_names, metadata_reader};
 
 /// Kafka writes about 120 bytes; 1 MiB leaves space for comments.
 const META_PROPERTIES_LIMIT: u64 = 1 << 20;
@@ -257,36 +256,8 @@ fn observe_metadata_log(path: &Path) -> Result<MetadataLog, ReportedError> {
         has_records,
         has_quorum_state,
         empty_files: empty_files::check(path, &sizes),
-        metadata_version: observe_metadata_version(path),
+        metadata_version: metadata_reader::read_metadata_version(path),
     })
-}
-
-/// Reads the newest snapshot and the log after it, as [`finalized_level`] describes.
-fn observe_metadata_version(partition: &Path) -> Option<MetadataVersion> {
-    let entries = fs::read_dir(partition).ok()?.flatten();
-    let names: BTreeSet<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    let open = |name: &str| disk::open_regular(&partition.join(name), SymlinkHandling::Refuse).ok().flatten();
-    let snapshot = names.iter().rfind(|name| name.ends_with(".checkpoint"));
-    let snapshot_end = snapshot.map_or(0, |name| base_offset(name));
-    let mut latest = snapshot
-        .and_then(|name| finalized_level::finalized_levels(open(name)?.take(finalized_level::MAX_BYTES), 0).next());
-    let segments: Vec<_> = names.iter().filter(|name| name.ends_with(".log")).collect();
-    // The snapshot may end inside a segment.
-    let first = segments.partition_point(|name| base_offset(name) <= snapshot_end).saturating_sub(1);
-    let mut remaining_bytes = finalized_level::MAX_BYTES;
-    for name in segments.into_iter().skip(first) {
-        let relative_offset = snapshot_end.saturating_sub(base_offset(name));
-        let index = open(&name.replace(".log", ".index"));
-        let position = index.map_or(0, |index| finalized_level::indexed_position(index, relative_offset));
-        if let Some(mut segment) = open(name)
-            && segment.seek(SeekFrom::Start(position)).is_ok()
-        {
-            let mut log = segment.take(remaining_bytes);
-            latest = finalized_level::finalized_levels(&mut log, snapshot_end).last().or(latest);
-            remaining_bytes = log.limit();
-        }
-    }
-    latest
 }
 
 fn file_error(reason: Reason, path: &Path, found: &str) -> ReportedError {

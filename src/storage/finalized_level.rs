@@ -24,7 +24,7 @@ use std::io::{BufReader, Read};
 use std::{io, iter};
 
 use crate::kafka;
-use crate::kafka::{MetadataRecord, MetadataVersion, PREFIX_BYTES, Record, WireReader};
+use crate::kafka::{MetadataRecord, MetadataVersion, PREFIX_BYTES, WireReader};
 
 /// More than the 20 MiB after which Kafka writes the next snapshot. Reading this much takes some tenths of a second.
 pub(crate) const MAX_BYTES: u64 = 32 << 20;
@@ -33,15 +33,24 @@ const MAX_BATCH_BYTES: usize = 64 << 10;
 
 /// The levels of `metadata.version` in a snapshot or a segment, from the batch at `first_offset` on.
 pub fn finalized_levels(log: impl Read, first_offset: i64) -> impl Iterator<Item = MetadataVersion> {
+    metadata_records(log, first_offset, MAX_BATCH_BYTES).filter_map(|record| {
+        let MetadataRecord::FeatureLevel { name, level } = record else { return None };
+        (name == "metadata.version").then(|| MetadataVersion::from_level(level))
+    })
+}
+
+/// The records in the first `batch_bytes` of each batch, from the one at `first_offset` on.
+pub(super) fn metadata_records(
+    log: impl Read,
+    first_offset: i64,
+    batch_bytes: usize,
+) -> impl Iterator<Item = MetadataRecord> {
     let mut log = BufReader::new(log);
-    iter::from_fn(move || next_batch(&mut log))
+    iter::from_fn(move || next_batch(&mut log, batch_bytes))
         .filter(move |(base_offset, _)| *base_offset >= first_offset)
-        .flat_map(|(_, records)| records)
-        .filter_map(|record| {
-            // Control records cannot be decoded as metadata records.
-            let Ok(MetadataRecord::FeatureLevel { name, level }) = MetadataRecord::decode(&record) else { return None };
-            (name == "metadata.version").then(|| MetadataVersion::from_level(level))
-        })
+        .flat_map(|(_, content)| kafka::first_records(content))
+        // Control records cannot be decoded as metadata records.
+        .filter_map(|record| MetadataRecord::decode(&record).ok())
 }
 
 /// The position of a batch in a segment, at or shortly before the offset, which is relative to that of the segment.
@@ -60,18 +69,18 @@ pub fn indexed_position(index: impl Read, relative_offset: i64) -> u64 {
     earlier.last().map_or(0, |(_, position)| position)
 }
 
-/// The base offset and the first records of the next batch. `None` at the end, and at an incomplete batch.
-fn next_batch(log: &mut impl Read) -> Option<(i64, Vec<Record>)> {
+/// The base offset and the first bytes of the next batch. `None` at the end, and at an incomplete batch.
+fn next_batch(log: &mut impl Read, max_bytes: usize) -> Option<(i64, Vec<u8>)> {
     let mut prefix = [0; PREFIX_BYTES];
     log.read_exact(&mut prefix).ok()?;
     let mut prefix = WireReader::new(&prefix);
     let (base_offset, length) = (prefix.i64().ok()?, prefix.i32().ok()?);
     let length = usize::try_from(length).ok().filter(|length| *length > 0)?;
-    let mut content = vec![0; length.min(MAX_BATCH_BYTES)];
+    let mut content = vec![0; length.min(max_bytes)];
     log.read_exact(&mut content).ok()?;
     let rest = (length - content.len()) as u64;
     io::copy(&mut log.take(rest), &mut io::sink()).ok()?;
-    Some((base_offset, kafka::first_records(&content)))
+    Some((base_offset, content))
 }
 
 #[cfg(test)]

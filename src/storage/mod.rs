@@ -16,6 +16,7 @@ mod layout;
 mod metadata_dir;
 mod plan;
 mod topic_sizes;
+mod metadata_reader;
 mod disk_reader;
 
 pub use broker_disk::{
@@ -33,6 +34,7 @@ pub use finalized_level::{finalized_levels, indexed_position};
 pub use holders::Holders;
 pub use inspect::{LogDirStatus, StorageCheck, is_new_cluster};
 pub use metadata_dir::needs_quorum_query;
+pub use metadata_reader::read_scram_credentials;
 pub use observed::{
     DirectoryAccess, LogDirContents, LogDirState, MetadataLog, NameSummary, ObservedFile, ObservedLogDir,
     ObservedStorage, ProcessUser, UnusedLogDir, WriteAccess,

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PoolVariables};
-use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult};
+use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult, check_new_topics};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, annotation,
     annotation_lists,
@@ -108,7 +108,9 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     async fn check_change(&self, before: &Value, after: &Value) -> Result<Vec<String>, InjectionRefusal> {
         let namespace = &self.request.namespace;
         let mut warnings = Vec::new();
-        let Some(stored) = manifest::settings_text(before) else { return Ok(warnings) };
+        let Some(stored) = manifest::settings_text(before) else {
+            return manifest::parse_settings(after).map_or(Ok(()), |new| check_new_topics(&new)).map(|()| warnings);
+        };
         let parsed = cluster::parse_settings(SETTINGS_KEY, stored.as_bytes()).ok();
         let Some(cluster) = parsed.or_else(|| cluster::parse_known_settings(stored.as_bytes())) else {
             // A refusal would also keep out the change that corrects them.

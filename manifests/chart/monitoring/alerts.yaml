@@ -551,6 +551,18 @@ groups:
       runbook: kubectl kraftlet status
       runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 
+  - alert: KraftletDeclarationNotApplied
+    expr: max by (namespace, kafka_cluster) (kraftlet_conditions{reason="DeclarationNotApplied"})
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A declared topic or user of {{ $labels.kafka_cluster }} is not applied
+      description: >-
+        {{ $labels.kafka_cluster }} in {{ $labels.namespace }} differs from its declared topics or SCRAM users. A topic may
+        keep its records for another time than declared, and a client may be unable to log in.
+      runbook: kubectl kraftlet doctor
+      runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
+
   # A day leaves time for a slow rollout, or for a nightly maintenance window.
   - alert: KraftletRestartPending
     expr: count by (namespace, kafka_cluster) (kraftlet_restart_pending == 1)

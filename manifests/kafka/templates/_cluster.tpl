@@ -25,6 +25,11 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
       {{- end }}
     {{- end }}
   {{- end }}
+  {{- if not $settings.topics }}{{ $_ := unset $settings "topics" }}{{ end }}
+  {{- if .Values.scramSecret }}
+    {{- if $settings.scramUsersFolder }}{{ fail "scramSecret and settings.scramUsersFolder are both set; want one of them" }}{{ end }}
+    {{- $_ := set $settings "scramUsersFolder" "/etc/scram-users" }}
+  {{- end }}
   {{- $_ := set $settings "apiVersion" "kraftlet.dev/v1" }}
   {{- $_ := set $settings "kind" "KafkaCluster" }}
   {{- $_ := set $settings "name" $name }}

@@ -10,6 +10,7 @@
 {{- range $index, $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
 {{- $jmxOption := include "kraftlet.kafka.jmxOption" (dict "root" $ "pool" $pool) }}
 {{- $revision := include "kraftlet.kafka.revision" (dict "files" $.Files "settings" $settings "pool" $pool) }}
+{{- $scramSecret := and (has "broker" .roles) $.Values.scramSecret }}
 {{- $ownVariables := list }}
 {{- range .env }}{{ $ownVariables = append $ownVariables .name }}{{ end }}
 ---
@@ -120,14 +121,27 @@ spec:
         volumeMounts:
         - name: data
           mountPath: /var/lib/kafka/data
+        {{- if $scramSecret }}
+        - name: scram-users
+          mountPath: {{ $settings.scramUsersFolder }}
+          readOnly: true
+        {{- end }}
         {{- with .volumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .extraContainers }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
-      {{- with .volumes }}
+      {{- if or .volumes $scramSecret }}
       volumes:
+      {{- end }}
+      {{- with $scramSecret }}
+      - name: scram-users
+        secret:
+          secretName: {{ quote . }}
+          optional: true
+      {{- end }}
+      {{- with .volumes }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
       {{- with .priorityClassName }}

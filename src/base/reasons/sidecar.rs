@@ -150,6 +150,16 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Follow the message. See [Changes without a restart](kafka-configuration.md#changes-without-a-restart).
     PropertyNotApplied,
 
+    /// The agent has created or changed declared topics, or has set or deleted SCRAM logins.
+    ///
+    /// Nothing.
+    DeclarationApplied,
+
+    /// A topic differs from its entry in `topics`, or a SCRAM login from its key in the Secret.
+    ///
+    /// Wait two minutes after a change. If it lasts, follow the message. See [Declared topics and users](declarations.md).
+    DeclarationNotApplied,
+
     /// A dynamic config overrides a line of `server.properties` with another value.
     ///
     /// See [Dynamic configs](kafka-configuration.md#dynamic-configs).

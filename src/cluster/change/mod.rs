@@ -11,4 +11,5 @@ mod access;
 mod pool_retention;
 pub(super) mod records;
 pub(super) mod properties;
+pub(super) mod topics;
 pub(super) mod rules;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::base::{Finding, named_enum};
 use crate::cluster::change::update::SettingsUpdate;
-use crate::cluster::change::{access, connections, credentials, disks, members, notices, properties};
+use crate::cluster::change::{access, connections, credentials, disks, members, notices, properties, topics};
 
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeRule {
@@ -42,6 +42,18 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         note: "The signer applies it to the next request. The ACLs follow when most controllers have it. You must \
                accept a change that [affects other clients](rules.md#acls-of-applications).",
         check: Some(access::other_clients),
+    },
+    ChangeRule {
+        keys: &["topics[]"],
+        kind: ChangeKind::AtOnce,
+        note: "The agents [apply them](declarations.md#topics) when most brokers have them.",
+        check: Some(topics::check),
+    },
+    ChangeRule {
+        keys: &["scramUsersFolder"],
+        kind: ChangeKind::AtOnce,
+        note: "The agents [read the folder](declarations.md#scram-users) once their pods have its mount.",
+        check: None,
     },
     ChangeRule {
         keys: &["consumerLagMetrics", "membership", "pools[].maxReplicas"],
@@ -203,7 +215,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["scramUsers[]"],
         kind: ChangeKind::FirstStart,
-        note: "Change the users [with Kafka's tool](../how-to/sasl.md#scram).",
+        note: "Let the users [follow a Secret](../how-to/sasl.md#scram) instead.",
         check: Some(disks::scram_users),
     },
     ChangeRule {

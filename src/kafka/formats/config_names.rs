@@ -59,6 +59,9 @@ const DYNAMIC_TABLE: &str = include_str!("dynamic_keys.tsv");
 /// [`ConfigLineEffect::Misplaced`]. Those with which a plug-in may connect, such as `bootstrap.servers`, are left out.
 const OTHER_TABLE: &str = include_str!("other_config_names.tsv");
 
+/// The keys of topics (`LogConfig`), each with the fields of [`ConfigKey`] and the broker's key for its default.
+const TOPIC_TABLE: &str = include_str!("topic_config_names.tsv");
+
 /// Keys and prefixes of keys that are not in the broker's ConfigDef of every release, but are read by other parts: by
 /// StandardAuthorizer, AbstractConfig (KIP-297), metrics reporters (KIP-606), plug-ins of tiered storage (KIP-405),
 /// Confluent's distribution and kraftlet's SSL engine.
@@ -122,6 +125,19 @@ pub fn config_line_effect(version: KafkaVersion, key: &str, value: &str) -> Conf
 
 pub fn supported_keys(version: KafkaVersion) -> impl Iterator<Item = ConfigKey> {
     TABLE.lines().map(parse_definition).filter(move |key| key.is_defined_in(version))
+}
+
+pub fn topic_keys(version: KafkaVersion) -> impl Iterator<Item = ConfigKey> {
+    TOPIC_TABLE.lines().map(parse_definition).filter(move |key| key.is_defined_in(version))
+}
+
+/// Keys of topics, each with the broker's key for its default (`ServerTopicConfigSynonyms`).
+pub fn topic_synonyms() -> impl Iterator<Item = (&'static str, &'static str)> {
+    TOPIC_TABLE.lines().filter_map(|line| line.split('\t').next().zip(line.split('\t').nth(5)))
+}
+
+pub fn broker_key_of(topic_key: &str) -> Option<&'static str> {
+    topic_synonyms().find(|(key, _)| *key == topic_key).map(|(_, broker_key)| broker_key)
 }
 
 /// The keys that Kafka can change while it runs, both for one node and for the cluster.
@@ -206,7 +222,7 @@ fn is_at_least(version: KafkaVersion, release: &str) -> bool {
 }
 
 /// Returns the expected value if Kafka rejects this one (`ConfigDef.parseType`, then the key's validator).
-fn expected_value(version: KafkaVersion, key: ConfigKey, value: &str) -> Option<String> {
+pub fn expected_value(version: KafkaVersion, key: ConfigKey, value: &str) -> Option<String> {
     let value = value.trim_matches(|character| character <= ' ');
     let (from, to) = key.valid.split_once("..").unwrap_or_default();
     let whole_number = |min: i64, max: i64| {

@@ -122,9 +122,14 @@ impl RecordBatch {
 /// The records at the start of a batch. `content` has the first bytes after its length.
 ///
 /// The checksum is not compared, because it needs the whole batch.
-pub fn first_records(content: &[u8]) -> Vec<Record> {
-    let mut records = WireReader::new(content.get(HEADER_BYTES..).unwrap_or_default());
-    iter::from_fn(|| Record::decode(WireReader::new(records.varint_bytes().ok()??)).ok()).collect()
+pub fn first_records(content: Vec<u8>) -> impl Iterator<Item = Record> {
+    let mut position = HEADER_BYTES;
+    iter::from_fn(move || {
+        let mut records = WireReader::new(content.get(position..)?);
+        let record = Record::decode(WireReader::new(records.varint_bytes().ok()??)).ok()?;
+        position = content.len() - records.rest().len();
+        Some(record)
+    })
 }
 
 impl Record {

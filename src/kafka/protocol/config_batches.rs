@@ -41,7 +41,10 @@ pub(crate) fn decode_updates(reader: WireReader<'_>, requested: usize) -> Result
 }
 
 /// The results without those of deleted topics. An error names its resource.
-fn check_all(mut results: Vec<ResourceResult<'_>>, requested: usize) -> Result<Vec<ResourceResult<'_>>, ResponseError> {
+pub(super) fn check_all(
+    mut results: Vec<ResourceResult<'_>>,
+    requested: usize,
+) -> Result<Vec<ResourceResult<'_>>, ResponseError> {
     let count = results.len();
     results.retain(|result| !result.is_deleted_topic());
     if let Some(failed) = results.iter().find(|result| result.code != ErrorCode::NONE) {

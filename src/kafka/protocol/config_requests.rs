@@ -18,6 +18,8 @@ pub enum ConfigResource<'a> {
     Node(NodeId),
     /// The defaults of all nodes.
     Cluster,
+    /// A subscription (KIP-714).
+    ClientMetrics(&'a str),
 }
 
 /// New values for one topic or broker. A key without a value is deleted.
@@ -41,6 +43,8 @@ pub(crate) struct DescribedConfig<'a> {
     pub key: &'a str,
     /// The effective one: of the resource, of the cluster, or the default.
     pub value: Option<&'a str>,
+    /// Whether the value is the own one of a topic or of a subscription.
+    pub is_of_resource: bool,
     /// In the order of their sources.
     pub synonyms: Vec<ConfigSynonym>,
 }
@@ -75,6 +79,10 @@ pub(crate) enum Synonyms {
 /// `ConfigResource.Type`.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const CLIENT_METRICS: i8 = 16;
+
+/// `DescribeConfigsResponse.ConfigSource`, for a topic and for client metrics.
+const SOURCES_OF_RESOURCE: [i8; 2] = [1, 7];
 
 /// `AlterConfigOp.OpType`.
 const SET: i8 = 0;
@@ -86,6 +94,7 @@ impl ResourceResult<'_> {
             ConfigResource::Topic(name) => self.resource_type == TOPIC && self.name == name,
             ConfigResource::Node(node_id) => self.resource_type == BROKER && self.name == node_id.to_string(),
             ConfigResource::Cluster => self.resource_type == BROKER && self.name.is_empty(),
+            ConfigResource::ClientMetrics(name) => self.resource_type == CLIENT_METRICS && self.name == name,
         }
     }
 
@@ -135,6 +144,15 @@ pub(crate) fn decode_describe(mut reader: WireReader<'_>) -> Result<Vec<Resource
 }
 
 pub(crate) fn encode_alter(updates: &[ConfigUpdate<'_>]) -> WireWriter {
+    write_updates(updates).i8(0).end_body()
+}
+
+/// The same with `validateOnly`, which changes and reloads nothing.
+pub(crate) fn encode_validation(updates: &[ConfigUpdate<'_>]) -> WireWriter {
+    write_updates(updates).i8(1).end_body()
+}
+
+fn write_updates(updates: &[ConfigUpdate<'_>]) -> WireWriter {
     let mut body = WireWriter::new();
     body.compact_length(updates.len());
     for update in updates {
@@ -148,8 +166,7 @@ pub(crate) fn encode_alter(updates: &[ConfigUpdate<'_>]) -> WireWriter {
         }
         body.no_tagged_fields();
     }
-    // Not `validateOnly`, which would reload nothing.
-    body.i8(0).end_body()
+    body
 }
 
 /// Success means that a change was accepted; the nodes apply it later.
@@ -163,6 +180,7 @@ fn write_resource<'w>(body: &'w mut WireWriter, resource: ConfigResource<'_>) ->
         ConfigResource::Topic(name) => body.i8(TOPIC).compact_string(name),
         ConfigResource::Node(node_id) => body.i8(BROKER).compact_string(&node_id.to_string()),
         ConfigResource::Cluster => body.i8(BROKER).compact_string(""),
+        ConfigResource::ClientMetrics(name) => body.i8(CLIENT_METRICS).compact_string(name),
     }
 }
 
@@ -177,12 +195,11 @@ fn read_result<'a>(reader: &mut WireReader<'a>) -> Result<ResourceResult<'a>, Wi
 fn read_config<'a>(reader: &mut WireReader<'a>) -> Result<DescribedConfig<'a>, WireError> {
     let key = reader.compact_string()?;
     let value = reader.compact_nullable_string()?;
-    // `readOnly`, `configSource` and `isSensitive`.
-    reader.take(3)?;
+    let (_read_only, source, _is_sensitive) = (reader.i8()?, reader.i8()?, reader.i8()?);
     let synonyms = reader.compact_structs(read_synonym)?;
     let _config_type = reader.i8()?;
     let _documentation = reader.compact_nullable_string()?;
-    Ok(DescribedConfig { key, value, synonyms })
+    Ok(DescribedConfig { key, value, is_of_resource: SOURCES_OF_RESOURCE.contains(&source), synonyms })
 }
 
 fn read_synonym(reader: &mut WireReader<'_>) -> Result<ConfigSynonym, WireError> {

@@ -596,7 +596,7 @@ impl KafkaConnection {
         ConnectionError::Other(ReportedError::new(reason, format!("{} {defect}", self.address)))
     }
 
-    async fn send_request<T>(
+    pub(super) async fn send_request<T>(
         &mut self,
         api: KafkaApi,
         body: WireWriter,
@@ -604,6 +604,10 @@ impl KafkaConnection {
     ) -> Result<T, ConnectionError> {
         let started_at = Instant::now();
         let deadline = self.request_timeout.map_or(self.deadline, |timeout| self.deadline.min(started_at + timeout));
+        // `timeout_at` would still send the request, and a write may be outdated after its deadline.
+        if started_at >= deadline {
+            return Err(self.timeout_error());
+        }
         let response = timeout_at(deadline, self.exchange(api, body)).await;
         let outcome = if matches!(response, Ok(Ok(_))) { "response" } else { "no response" };
         tracing::debug!("{} to {}: {outcome} after {} ms", api.name, self.address, started_at.elapsed().as_millis());
@@ -711,7 +715,7 @@ fn random_id<T>(from_random: fn([u8; 16]) -> Option<T>) -> Result<T, ReportedErr
     Err(no_random_numbers())
 }
 
-fn random_bytes<const N: usize>() -> Result<[u8; N], ReportedError> {
+pub fn random_bytes<const N: usize>() -> Result<[u8; N], ReportedError> {
     let mut bytes = [0; N];
     rand::fill(&mut bytes).map_err(|_| no_random_numbers())?;
     Ok(bytes)

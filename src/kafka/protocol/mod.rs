@@ -29,4 +29,6 @@ pub(super) mod endpoint;
 pub(super) mod access;
 pub(super) mod connection_error;
 pub(super) mod connection;
+pub(super) mod topic_changes;
+pub(super) mod scram_logins;
 pub(super) mod repeated_request;

@@ -105,8 +105,10 @@ impl ErrorCode {
     pub const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
     pub const CLUSTER_AUTHORIZATION_FAILED: Self = Self(31);
     pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
+    pub const TOPIC_ALREADY_EXISTS: Self = Self(36);
     pub const INVALID_REPLICA_ASSIGNMENT: Self = Self(39);
     pub const NOT_CONTROLLER: Self = Self(41);
+    pub const POLICY_VIOLATION: Self = Self(44);
     pub const SASL_AUTHENTICATION_FAILED: Self = Self(58);
     pub const PREFERRED_LEADER_NOT_AVAILABLE: Self = Self(80);
     pub const ELECTION_NOT_NEEDED: Self = Self(84);
@@ -133,6 +135,8 @@ impl fmt::Display for ErrorCode {
             33 => "UNSUPPORTED_SASL_MECHANISM",
             34 => "ILLEGAL_SASL_STATE",
             35 => "UNSUPPORTED_VERSION",
+            37 => "INVALID_PARTITIONS",
+            38 => "INVALID_REPLICATION_FACTOR",
             39 => "INVALID_REPLICA_ASSIGNMENT",
             40 => "INVALID_CONFIG",
             41 => "NOT_CONTROLLER",
@@ -180,6 +184,8 @@ impl KafkaApi {
         Self { name: "DescribeConfigs", key: 32, oldest: 4, version: 4, acl: Some("DescribeConfigs") };
     pub const DESCRIBE_LOG_DIRS: Self =
         Self { name: "DescribeLogDirs", key: 35, oldest: 4, version: 5, acl: Some("Describe") };
+    pub const CREATE_PARTITIONS: Self =
+        Self { name: "CreatePartitions", key: 37, oldest: 3, version: 3, acl: Some("Alter") };
     pub const ELECT_LEADERS: Self = Self { name: "ElectLeaders", key: 43, oldest: 2, version: 2, acl: Some("Alter") };
     pub const ALTER_CONFIGS: Self =
         Self { name: "IncrementalAlterConfigs", key: 44, oldest: 1, version: 1, acl: Some("AlterConfigs") };
@@ -187,6 +193,10 @@ impl KafkaApi {
         Self { name: "AlterPartitionReassignments", key: 45, oldest: 0, version: 1, acl: Some("Alter") };
     pub const LIST_REASSIGNMENTS: Self =
         Self { name: "ListPartitionReassignments", key: 46, oldest: 0, version: 0, acl: Some("Describe") };
+    pub const DESCRIBE_SCRAM: Self =
+        Self { name: "DescribeUserScramCredentials", key: 50, oldest: 0, version: 0, acl: Some("Describe") };
+    pub const ALTER_SCRAM: Self =
+        Self { name: "AlterUserScramCredentials", key: 51, oldest: 0, version: 0, acl: Some("Alter") };
     pub const DESCRIBE_QUORUM: Self =
         Self { name: "DescribeQuorum", key: 55, oldest: 0, version: 2, acl: Some("Describe") };
     pub const UPDATE_FEATURES: Self =
@@ -222,7 +232,13 @@ impl KafkaApi {
         if [Self::OFFSET_FETCH.key, Self::DESCRIBE_GROUPS.key, Self::DESCRIBE_CONSUMER_GROUPS.key].contains(&self.key) {
             return MAX_GROUP_RESPONSE_BYTES;
         }
-        let unpaged = [Self::FETCH.key, Self::METADATA.key, Self::DESCRIBE_LOG_DIRS.key, Self::DESCRIBE_ACLS.key];
+        let unpaged = [
+            Self::FETCH.key,
+            Self::METADATA.key,
+            Self::DESCRIBE_LOG_DIRS.key,
+            Self::DESCRIBE_ACLS.key,
+            Self::DESCRIBE_SCRAM.key,
+        ];
         if unpaged.contains(&self.key) { MAX_UNPAGED_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES }
     }
 

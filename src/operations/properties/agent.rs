@@ -11,10 +11,10 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::{CLEANUP_POLICY, is_retention, keeps_less};
 use crate::health::Snapshot;
 use crate::kafka::{ConfigResource, ConfigSource, ConfigUpdate, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId};
-use crate::operations::properties::cluster_vote::{BrokerReport, ClusterVote, vote};
+use crate::operations::properties::cluster_vote::{BrokerReport, CLUSTER_WRITERS, ClusterVote, vote};
 use crate::operations::properties::note::{NOTE_VALUE, PLACEHOLDER};
 use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
-use crate::quorum::{BrokerStatus, StopDecision};
+use crate::quorum::StopDecision;
 
 #[derive(Debug, Default)]
 pub(crate) struct RoundOutcome {
@@ -26,9 +26,6 @@ pub(crate) struct RoundOutcome {
 }
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The first brokers may write for the cluster. Each of them queries all others before that.
-const CLUSTER_WRITERS: usize = 3;
 
 /// A condition has a limited length, and must keep its remedy.
 const MAX_CAUSE_CHARS: usize = 220;
@@ -218,8 +215,7 @@ async fn min_isr_obstacle(context: &SidecarContext, plan: &PropertyPlan) -> Opti
 }
 
 fn broker_report(node_id: NodeId, snapshot: Option<&Snapshot>) -> BrokerReport {
-    let is_serving =
-        snapshot.and_then(|one| one.broker.as_ref()).is_some_and(|one| one.status == BrokerStatus::Unfenced);
+    let is_serving = snapshot.is_some_and(Snapshot::is_serving_broker);
     BrokerReport {
         node_id,
         properties: snapshot.and_then(|snapshot| snapshot.properties.clone()),

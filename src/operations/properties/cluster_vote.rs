@@ -26,15 +26,24 @@ pub enum ClusterVote {
     Wait(String),
 }
 
+pub(crate) struct Ballot<T> {
+    pub node_id: NodeId,
+    pub is_serving: bool,
+    /// What its settings want; `None` if its agent does not report that.
+    pub intent: Option<T>,
+}
+
+/// The first brokers may write for the cluster. Each of them queries all others before that.
+pub(crate) const CLUSTER_WRITERS: usize = 3;
+
 /// `brokers` are all those of the settings, with this one.
-pub fn vote(own: &BrokerReport, brokers: &[BrokerReport], planned: &ClusterChange) -> ClusterVote {
-    let key = planned.change.key;
-    let reporting = Vec::from_iter(brokers.iter().filter(|broker| broker.properties.is_some()));
-    if reporting.iter().any(|broker| broker.is_serving && broker.node_id < own.node_id) {
+pub(crate) fn majority_vote<T: PartialEq>(own_id: NodeId, own_intent: &T, brokers: &[Ballot<T>]) -> ClusterVote {
+    let reporting = Vec::from_iter(brokers.iter().filter(|broker| broker.intent.is_some()));
+    if reporting.iter().any(|broker| broker.is_serving && broker.node_id < own_id) {
         return ClusterVote::LeaveToPeer;
     }
 
-    if let Some(other) = reporting.iter().find(|broker| broker.intent(key) != own.intent(key)) {
+    if let Some(other) = reporting.iter().find(|broker| broker.intent.as_ref() != Some(own_intent)) {
         return ClusterVote::Wait(format!("the settings of broker {} have another value", other.node_id));
     }
     if reporting.len() <= brokers.len() / 2 {
@@ -43,6 +52,21 @@ pub fn vote(own: &BrokerReport, brokers: &[BrokerReport], planned: &ClusterChang
             reporting.len(),
             brokers.len()
         ));
+    }
+    ClusterVote::Write
+}
+
+/// [`majority_vote`], and what this change needs beyond it.
+pub fn vote(own: &BrokerReport, brokers: &[BrokerReport], planned: &ClusterChange) -> ClusterVote {
+    let key = planned.change.key;
+    let ballots = Vec::from_iter(brokers.iter().map(|broker| Ballot {
+        node_id: broker.node_id,
+        is_serving: broker.is_serving,
+        intent: broker.properties.as_ref().map(|_| broker.intent(key)),
+    }));
+    let majority = majority_vote(own.node_id, &own.intent(key), &ballots);
+    if majority != ClusterVote::Write {
+        return majority;
     }
 
     let obstacle = match planned.kind {

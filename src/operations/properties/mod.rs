@@ -15,6 +15,7 @@ mod progress;
 mod agent;
 
 pub(crate) use agent::{RoundOutcome, run_round};
+pub(crate) use cluster_vote::{Ballot, CLUSTER_WRITERS, majority_vote};
 pub use cluster_vote::{BrokerReport, ClusterVote, vote};
 pub(crate) use plan::remove_own_values;
 pub use plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan, PropertyPlanner};

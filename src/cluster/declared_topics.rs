@@ -1,0 +1,118 @@
+//! The topics in the settings.
+//!
+//! An entry that Kafka would refuse does not make the settings invalid, so it stops neither a node nor another entry. The
+//! webhook and `inject --check` refuse it, and the agents report it.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::reporting::quoted;
+use crate::cluster::retention::keeps_less;
+use crate::cluster::schema_check::nearest_name;
+use crate::kafka;
+use crate::kafka::KafkaVersion;
+use crate::pki::Fingerprint;
+
+/// A topic.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TopicSettings {
+    /// The name of the topic.
+    pub name: String,
+    /// The number of partitions; by default num.partitions. It can only be raised.
+    #[serde(default)]
+    pub partitions: Option<i32>,
+    /// The number of replicas of a new topic; by default default.replication.factor.
+    #[serde(default)]
+    pub replication_factor: Option<i16>,
+    /// Configs of the topic, such as retention.ms. The agents leave all other keys as they are.
+    #[serde(default)]
+    #[schemars(extend("maxProperties" = 100))]
+    pub config: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeclaredTopics {
+    pub entries: Vec<DeclaredTopic>,
+    pub revision: Fingerprint,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeclaredTopic {
+    pub settings: TopicSettings,
+    /// Why Kafka would refuse it, whatever the number of brokers.
+    pub defect: Option<String>,
+}
+
+/// Without it, Kafka deletes the segments in tiered storage.
+pub const REMOTE_STORAGE: &str = "remote.storage.enable";
+
+/// `Topic.MAX_NAME_LENGTH`.
+const MAX_NAME_BYTES: usize = 249;
+
+const TOPICS_OF_KAFKA: [&str; 5] =
+    ["__cluster_metadata", "__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state"];
+
+impl DeclaredTopics {
+    pub fn new(topics: Vec<TopicSettings>, version: KafkaVersion) -> Self {
+        // Kafka takes two names for the same if they differ only in these characters (`Topic.hasCollision`).
+        let unified = |topic: &TopicSettings| topic.name.replace('.', "_");
+        let mut counts = BTreeMap::<String, usize>::new();
+        for topic in &topics {
+            *counts.entry(unified(topic)).or_default() += 1;
+        }
+
+        let revision = Fingerprint::of(&serde_json::to_vec(&topics).unwrap_or_default());
+        let declare = |settings: TopicSettings| {
+            let defect = if counts.get(&unified(&settings)) > Some(&1) {
+                Some("two entries have this name, where '.' and '_' count as the same; want one".to_owned())
+            } else {
+                defect(&settings, version)
+            };
+            DeclaredTopic { settings, defect }
+        };
+        Self { entries: topics.into_iter().map(declare).collect(), revision }
+    }
+}
+
+/// [`keeps_less`] for the key of a topic.
+pub fn topic_keeps_less(key: &str, value: &str, other: &str) -> bool {
+    if key == REMOTE_STORAGE {
+        let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");
+        return is_true(other) && !is_true(value);
+    }
+    kafka::broker_key_of(key).is_some_and(|broker_key| keeps_less(broker_key, value, other))
+}
+
+fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {
+    let name = topic.name.as_str();
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if matches!(name, "" | "." | "..") || name.len() > MAX_NAME_BYTES || !name.bytes().all(is_legal) {
+        return Some(format!("the name is invalid; want 1 to {MAX_NAME_BYTES} letters, digits, '.', '_' and '-'"));
+    }
+    if TOPICS_OF_KAFKA.contains(&name.replace('.', "_").as_str()) {
+        return Some("Kafka creates this topic itself; want its settings in `properties`".to_owned());
+    }
+    if topic.partitions.is_some_and(|count| count < 1) || topic.replication_factor.is_some_and(|count| count < 1) {
+        return Some("partitions or replicationFactor is below 1; for the default, leave it out".to_owned());
+    }
+    topic.config.iter().find_map(|(key, value)| config_defect(key, value, version))
+}
+
+fn config_defect(key: &str, value: &str, version: KafkaVersion) -> Option<String> {
+    if let Some(known) = kafka::topic_keys(version).find(|known| known.name == key) {
+        let expected = kafka::expected_value(version, known, value)?;
+        return Some(format!("{key} is {}; want {expected}", quoted(value)));
+    }
+    // A newer release, and Confluent's distribution, have further keys.
+    if !version.is_known() || key.starts_with("confluent.") {
+        return None;
+    }
+
+    let names = Vec::from_iter(kafka::topic_keys(version).map(|known| known.name));
+    let for_topics = names.iter().copied().find(|name| kafka::broker_key_of(name) == Some(key));
+    let hint = for_topics.or_else(|| nearest_name(key, &names)).map(|name| format!("; did you mean {name}?"));
+    Some(format!("topics of Kafka {version} have no config {}{}", quoted(key), hint.unwrap_or_default()))
+}
