@@ -135,6 +135,7 @@ mod kubectl;
 mod doctor_pods;
 #[cfg(test)]
 mod settings_changes;
+mod declarations;
 mod dead_lines;
 mod pool_retention;
 #[cfg(test)]

@@ -46,6 +46,7 @@ pub(crate) mod verdicts;
 pub(crate) mod forgotten_throttle;
 pub(crate) mod live_properties;
 pub(crate) mod retention;
+pub(crate) mod declarations;
 pub(crate) mod companions;
 mod consumer_lag;
 mod mirror;
@@ -142,6 +143,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         consumer_lag::cases(),
         mirror::cases(),
         live_properties::cases(),
+        declarations::cases(),
         retention::cases(),
         forgotten_throttle::cases(),
         property_oracle::cases(),

@@ -45,6 +45,7 @@ const GATE: &[&str] = &[
     "kafka/live-properties/4.4.0-dedicated",
     "kafka/retention/4.4.0/records",
     "kafka/rights/4.4.0",
+    "kafka/declarations/4.4.0-dedicated",
     "kafka/logins",
     "faults/fixed-seed",
 ];

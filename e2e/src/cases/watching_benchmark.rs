@@ -25,8 +25,8 @@ const REQUEST_THREADS: &str = "data-plane-kafk";
 
 /// Of Kafka's process: counters, or their rates.
 #[derive(Debug, Clone, Copy)]
-struct KafkaUsage {
-    cpu: f64,
+pub(super) struct KafkaUsage {
+    pub cpu: f64,
     request_cpu: f64,
     /// Read and written, on sockets and in files.
     bytes: f64,
@@ -138,7 +138,7 @@ pub(super) fn cpu_seconds(pid: u32) -> Result<f64> {
 }
 
 /// Returns seconds and bytes since the start of the process (proc_pid_io(5), and `sched-stats.rst` of Linux).
-fn counters(pid: u32) -> Result<KafkaUsage> {
+pub(super) fn counters(pid: u32) -> Result<KafkaUsage> {
     let mut usage = KafkaUsage { cpu: 0.0, request_cpu: 0.0, bytes: 0.0 };
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         let thread = thread?.path();

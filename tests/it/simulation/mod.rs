@@ -10,6 +10,7 @@ mod replacement;
 mod membership;
 mod live_properties;
 mod retention;
+mod declarations;
 mod unattended;
 
 /// SplitMix64: the same numbers for the same seed, on any machine.

@@ -43,6 +43,7 @@ mod own_ca;
 mod pipeline;
 mod pod_certificates;
 mod pool_retention;
+mod declarations;
 mod production;
 mod random_commits;
 mod random_faults;
@@ -145,6 +146,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
+        case(USUAL, "declarations", COMBINED_PODS, declarations::run),
         case(USUAL, "changed-variable", &["events-0"], pool_retention::changed_variable),
         case(USUAL, "new-pool", &["events-0"], pool_retention::new_pool),
         case(USUAL, "undo/helm-3", COMBINED_PODS, undo::with_helm_3),

@@ -32,20 +32,6 @@ settings:
 
 const REFERENCE: &str = "${dir:/etc/users:reports}";
 
-/// A stand-in for kubectl, whose Secret is the file `secret`. The Secret exists, and `kubectl create` has created it.
-/// As in the shell of a reader, a failed command does not end the block.
-const KUBECTL: &str = r#"
-set +e
-kubectl() {
-  case "$*" in
-  "create secret "*--dry-run=client*) cat ;;
-  "apply "*--force-conflicts*) cat > secret ;;
-  "exec -i "*) sed s,/run/kraftlet/,, | bash ;;
-  *) return 1 ;;
-  esac
-}
-"#;
-
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let mut node = GuideNode::new(context)?;
     node.add_values(
@@ -80,8 +66,7 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     init_with_users(context, &mut node)?;
     node.start_kafka()?;
     check_removal(context, &node)?;
-    let password = change_scram_password(context, &node)?;
-    remove_scram_user(context, &node, &password)
+    remove_scram_user(context, &node)
 }
 
 /// Runs the guide's commands up to the creation of the Secret.
@@ -158,30 +143,10 @@ fn check_removal(context: &CaseContext<'_>, node: &GuideNode) -> Result<()> {
     context.verify("deleting the file revokes no SCRAM login", node.connect("LOGIN")?.scram("reports", PASSWORD)?)
 }
 
-/// Returns the password that the Secret then has.
-fn change_scram_password(context: &CaseContext<'_>, node: &GuideNode) -> Result<String> {
-    let commands = node.block("how-to/sasl.md#Create a user, or change a password", "sh")?;
-    let follow = || run_tools(context, &node.cluster, &format!("cd '{}'{KUBECTL}{commands}", context.folder.display()));
-    let secret = context.folder.join("secret");
-
-    fs::create_dir(&secret)?;
-    context.verify("the guide stops if it cannot write the Secret", follow().is_err())?;
-    context.verify("the old password then stays", node.connect("LOGIN")?.scram("reports", PASSWORD)?)?;
-    fs::remove_dir(&secret)?;
-
-    follow()?;
-    let password = fs::read_to_string(secret)?;
-    context.eventually("the new password of the Secret logs in", || {
-        wait::holds(node.connect("LOGIN")?.scram("reports", &password)?, || "it is rejected".to_owned())
-    })?;
-    context.verify("the old password is rejected", !node.connect("LOGIN")?.scram("reports", PASSWORD)?)?;
-    Ok(password)
-}
-
-fn remove_scram_user(context: &CaseContext<'_>, node: &GuideNode, password: &str) -> Result<()> {
-    let command = node.block("how-to/sasl.md#Remove a SCRAM user", "sh")?;
+fn remove_scram_user(context: &CaseContext<'_>, node: &GuideNode) -> Result<()> {
+    let command = node.block("reference/clients.md#SCRAM users of a new cluster", "sh")?;
     run_tools(context, &node.cluster, command.split_once("/run/kraftlet/").context("the guide runs no tool")?.1)?;
     context.eventually("the guide's command revokes it", || {
-        wait::holds(!node.connect("LOGIN")?.scram("reports", password)?, || "the user logs in".to_owned())
+        wait::holds(!node.connect("LOGIN")?.scram("reports", PASSWORD)?, || "the user logs in".to_owned())
     })
 }

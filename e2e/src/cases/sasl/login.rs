@@ -20,10 +20,10 @@ const SASL_AUTHENTICATE_V0: [u8; 4] = [0, 36, 0, 0];
 const SASL_AUTHENTICATION_FAILED: u8 = 58;
 
 /// Each login returns whether Kafka accepts it. Any other failure than its rejection is an error.
-pub(super) struct SaslConnection(StreamOwned<ClientConnection, TcpStream>);
+pub(crate) struct SaslConnection(StreamOwned<ClientConnection, TcpStream>);
 
 impl SaslConnection {
-    pub(super) fn open(node: &TestNode, port: u16) -> Result<Self> {
+    pub(crate) fn open(node: &TestNode, port: u16) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(node.store_folder().join("truststore.pem"))?)?;
         let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
@@ -47,7 +47,7 @@ impl SaslConnection {
     }
 
     /// RFC 5802.
-    pub(super) fn scram(mut self, user: &str, password: &str) -> Result<bool> {
+    pub(crate) fn scram(mut self, user: &str, password: &str) -> Result<bool> {
         self.select("SCRAM-SHA-512")?;
         let first = format!("n={user},r=nonce");
         let Some(challenge) = self.authenticate(&format!("n,,{first}"))? else { return Ok(false) };

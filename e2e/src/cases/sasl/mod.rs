@@ -1,7 +1,7 @@
 //! Logins by password and token on real Kafka, with the values of the manual.
 
 mod issuer;
-mod login;
+pub(super) mod login;
 mod guide_node;
 mod guide;
 mod token_rules;

@@ -31,25 +31,26 @@ producer.flush(60)
 END
 "#;
 
-/// Runs the tool in place of `TOOL` with the password in the Secret.
+const PASSWORD_OF_SECRET: &str = "$(kubectl get secret kafka-users -o go-template='{{.data.reports | base64decode}}')";
+
 const WITH_PASSWORD: &str = r#"
-password=$(kubectl get secret reports -o go-template='{{.data.password | base64decode}}')
+password=PASSWORD
 kubectl exec -i events-0 -c kafka -- bash -e <<END
 echo '$(kubectl get configmap kraftlet-trust -o jsonpath='{.data.events\.truststore\.pem}')' > /tmp/ca.crt
 echo 'security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.location=/tmp/ca.crt
 sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="reports" password="$password";
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="USER" password="$password";
 ' > /tmp/reports.properties
 /run/kraftlet/kafka TOOL --bootstrap-server events-bootstrap.kafka.svc.cluster.local:9095 --command-config /tmp/reports.properties
 END
 "#;
 
-/// A server-side apply conflicts with the fields of a Secret that `kubectl create` has made.
-const CREATE_SECRET_BY_HAND: &str = "kubectl delete secret reports
-kubectl create secret generic reports --from-literal=password=former
-";
+/// Commands that run `tool` with a SCRAM login.
+pub(crate) fn with_password(user: &str, password: &str, tool: &str) -> String {
+    WITH_PASSWORD.replace("USER", user).replace("PASSWORD", password).replace("TOOL", tool)
+}
 
 pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     continue_with(kafka, |kafka, reader| {
@@ -59,8 +60,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         reader.run("kubectl kraftlet client ann --as ann > ann.yaml; kubectl get csr\n", "ann ... Approved,Issued")?;
         reader.run("kubectl delete clusterrolebinding,clusterrole,rolebinding,role events-clients\n", "")?;
         use_load_balancers(kafka, reader)?;
-        use_password(reader)?;
-        change_password(kafka, reader)?;
+        use_password(kafka, reader)?;
         trust_other_ca(reader)
     })
 }
@@ -101,19 +101,12 @@ fn add_listener(reader: &PageReader<'_>, link: &str, earlier: &[&str]) -> Result
     reader.follow_text(&read_page(link)?.replace("extraListeners:\n", &list))
 }
 
-fn use_password(reader: &PageReader<'_>) -> Result<()> {
+fn use_password(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     add_listener(reader, "how-to/sasl.md#SCRAM", &[EXTERNAL])?;
     let consume =
         "console-consumer --topic orders --group reports --from-beginning --max-messages 1 --timeout-ms 60000";
-    reader.run(&WITH_PASSWORD.replace("TOOL", consume), "first order")
-}
-
-fn change_password(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
-    reader.run(CREATE_SECRET_BY_HAND, "")?;
-    reader.follow("how-to/sasl.md#Create a user, or change a password")?;
-    kafka.context.eventually("the new password of the Secret logs in", || {
-        reader.run(&WITH_PASSWORD.replace("TOOL", "topics --list"), "orders")
-    })
+    let commands = with_password("reports", PASSWORD_OF_SECRET, consume);
+    kafka.context.eventually("the user of the Secret consumes", || reader.run(&commands, "first order"))
 }
 
 fn trust_other_ca(reader: &PageReader<'_>) -> Result<()> {

@@ -1,0 +1,147 @@
+//! The life of declared topics. Only a named shorter retention may delete the old record.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use kraftlet::base::reporting::without_names;
+use kraftlet::kafka;
+use kraftlet::kafka::ConfigResource;
+
+use crate::api_stand_in::ApiStandIn;
+use crate::cases::declarations::declaring_cluster::{DAY, DeclaringCluster, MONTH, YEAR};
+use crate::cases::doctor::expect_reasons;
+
+const RETENTION: &str = "retention.ms";
+
+pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    new_topics_beside_bad_entries(declaring)?;
+    keys_are_those_of_kafka(declaring)?;
+    existing_topic_keeps_its_record(declaring)?;
+    changes_by_hand_stay(declaring)?;
+    returning_topic_is_new(declaring)
+}
+
+fn orders(retention: &str) -> String {
+    format!("{{name: orders, partitions: 2, config: {{{RETENTION}: {retention}}}}}")
+}
+
+fn new_topics_beside_bad_entries(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    let spelt = "cleanup.policy: 'compact, delete', min.cleanable.dirty.ratio: '0.50', preallocate: 'FALSE'";
+    let bad = "{name: 'a b'}, {name: wide, replicationFactor: 9}, {name: huge, partitions: 20000}, {name: typo, config: {retention: 1}}";
+    let differences = declaring.commit(&format!("{{name: prices, partitions: 3, config: {{{spelt}}}}}, {bad}"), 1)?;
+    declaring.verify_partitions("prices", 3)?;
+    declaring.verify_config("prices", "cleanup.policy", "compact,delete")?;
+    for want in ["a b: the name is invalid", "wide: ", "huge: ", "no config 'retention'"] {
+        declaring.expect_difference(&differences, want)?;
+    }
+
+    verify_no_names(declaring, &differences, &["a b", "wide", "huge", "typo"])?;
+
+    // Kafka rejects the first pair. It must not be recorded, or it would count as changed by hand.
+    let with_limits = |local| {
+        format!(
+            "{{name: prices, partitions: 5, config: {{retention.bytes: -1, compression.type: zstd, max.compaction.lag.ms: 1000, min.compaction.lag.ms: {local}}}}}"
+        )
+    };
+    let revision = declaring.write_topics(&with_limits(2000))?;
+    declaring.expect_report("topics", |report| report["revision"] == revision && report["applied"] == 1)?;
+    declaring.verify_partitions("prices", 5)?;
+    declaring.verify_config("prices", "compression.type", "")?;
+    declaring.commit(&with_limits(500), 1)?;
+    declaring.verify_config("prices", "compression.type", "zstd")?;
+    declaring.verify_config("prices", "preallocate", "")?;
+
+    let differences = declaring.commit("{name: prices, partitions: 4, replicationFactor: 2}", 0)?;
+    declaring.expect_difference(&differences, "it has 5 partitions")?;
+    declaring.expect_difference(&differences, "its replication factor is 1, not 2").map(drop)
+}
+
+/// The server treats each response to another pod in this way.
+pub(super) fn verify_no_names(declaring: &DeclaringCluster<'_>, differences: &str, names: &[&str]) -> Result<()> {
+    let public = without_names(differences);
+    declaring.context.verify_observed(
+        "other pods see no name",
+        !names.iter().any(|name| public.contains(name)),
+        &public,
+    )
+}
+
+fn keys_are_those_of_kafka(declaring: &DeclaringCluster<'_>) -> Result<()> {
+    let mut described = BTreeSet::new();
+    let prices = [ConfigResource::Topic("prices")];
+    declaring.query(async |kafka| {
+        kafka.read_configs(&prices, &[], |_, values| described.extend(values.into_keys())).await
+    })?;
+    let known = BTreeSet::from_iter(
+        kafka::topic_keys(declaring.cluster.release.version.parse()?).map(|key| key.name.to_owned()),
+    );
+    let differences = Vec::from_iter(known.symmetric_difference(&described));
+    declaring.context.verify_observed(
+        "kraftlet knows the keys of topics",
+        differences.is_empty(),
+        format!("{differences:?}"),
+    )
+}
+
+fn existing_topic_keeps_its_record(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.create_with_old_record("orders")?;
+    let differences = declaring.commit(&orders(DAY), 0)?;
+    declaring.expect_difference(&differences, "retention.ms stays the brokers' default")?;
+    verify_no_names(declaring, &differences, &["orders"])?;
+    declaring.verify_partitions("orders", 2)?;
+    verify_reports(declaring)?;
+
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.commit("", 0)?;
+    declaring.verify_config("orders", RETENTION, YEAR)?;
+    let differences = declaring.commit("{name: orders}", 0)?;
+    declaring.expect_difference(&differences, "the brokers' default keeps less")?;
+
+    // The rollback of an extension.
+    declaring.commit(&orders(MONTH), 1)?;
+    declaring.verify_config("orders", RETENTION, MONTH)?;
+    declaring.verify_record("orders", true)
+}
+
+fn verify_reports(declaring: &DeclaringCluster<'_>) -> Result<()> {
+    let DeclaringCluster { context, cluster, .. } = declaring;
+    let findings = expect_reasons(context, cluster, &["DeclarationNotApplied"], &["HealthCheckFailed"])?;
+    context.note(&findings);
+    let api = ApiStandIn::start(cluster)?;
+    let findings = api.plugin("doctor")?.output();
+    context.verify_observed("doctor has the command", findings.contains("retention.ms=86400000"), &findings)?;
+    let status = api.plugin("status")?.output();
+    context.note(&status);
+    context.verify("status counts the topics", status.contains("topics: 1 of 2 applied"))
+}
+
+fn changes_by_hand_stay(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.set_by_hand("orders", RETENTION, "1000000000")?;
+    let differences = declaring.commit(&orders(MONTH), 0)?;
+    declaring.verify_config("orders", RETENTION, "1000000000")?;
+    declaring.run_cure(&differences, "retention.ms stays 1000000000")?;
+    declaring.commit(&orders(MONTH), 1)?;
+
+    declaring.set_by_hand("orders", RETENTION, "-1")?;
+    declaring.commit(&orders(DAY), 0)?;
+    declaring.commit(&orders(MONTH), 0)?;
+    declaring.verify_config("orders", RETENTION, "-1")?;
+    declaring.verify_record("orders", true)?;
+
+    declaring.commit(&orders("-1"), 1)?;
+    declaring.commit(&orders(DAY), 1)?;
+    declaring.verify_record("orders", false)
+}
+
+fn returning_topic_is_new(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.commit("", 0)?;
+    declaring.cluster.client()?.call(&["delete", "orders"])?;
+    declaring.create_with_old_record("orders")?;
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.verify_config("orders", RETENTION, YEAR)?;
+
+    declaring.cluster.client()?.call(&["delete", "orders"])?;
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.verify_partitions("orders", 2)
+}
