@@ -67,7 +67,7 @@ pub(crate) struct NodeState {
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// From the settings loop for the rights loop. `None` if the settings are refused, or have no authorizer.
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
-    /// These two are from the settings loop, for the loops that apply them. `None` if the settings are refused, or have none.
+    /// These two are from the settings loop, for the loops that apply them. `None` if the settings are refused.
     pub topics: watch::Sender<Option<Arc<DeclaredTopics>>>,
     pub followed_users: watch::Sender<Option<FollowedUsers>>,
     /// From the settings loop for the config loop. `None` if the settings are refused.

@@ -52,6 +52,10 @@ pub const REMOTE_STORAGE: &str = "remote.storage.enable";
 /// `Topic.MAX_NAME_LENGTH`.
 const MAX_NAME_BYTES: usize = 249;
 
+/// Kafka creates no more at once (`MAX_PARTITIONS_PER_BATCH`). It has no such check for added ones, of which millions
+/// exhaust the controller's memory.
+const MAX_PARTITIONS: i32 = 10_000;
+
 const TOPICS_OF_KAFKA: [&str; 5] =
     ["__cluster_metadata", "__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state"];
 
@@ -97,6 +101,9 @@ fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {
     }
     if topic.partitions.is_some_and(|count| count < 1) || topic.replication_factor.is_some_and(|count| count < 1) {
         return Some("partitions or replicationFactor is below 1; for the default, leave it out".to_owned());
+    }
+    if let Some(count) = topic.partitions.filter(|count| *count > MAX_PARTITIONS) {
+        return Some(format!("partitions is {count}; want at most {MAX_PARTITIONS}"));
     }
     topic.config.iter().find_map(|(key, value)| config_defect(key, value, version))
 }

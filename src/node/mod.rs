@@ -43,7 +43,7 @@ pub use inputs::{
 pub use local_agent::{AttachedAgent, accepted_inputs};
 pub use next_start::{certificate_refusals, needs_other_mounts, storage_refusals};
 pub use notes::{LEADER_SEEN_FILE, NOTE_MODE, UNMARKED_FILE, UNREGISTERED_FILE, has_note, write_note};
-pub(crate) use password_file::parse_password;
+pub(crate) use password_file::{parse_password, unintended_part};
 pub use password_file::{password_warning, read_password};
 pub use present_settings::PresentSettings;
 pub use retention_note::RetentionNote;

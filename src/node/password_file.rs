@@ -46,7 +46,7 @@ pub(crate) fn parse_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> 
     Ok(Zeroizing::new([mark, text].concat()))
 }
 
-fn unintended_part(password: &str) -> Option<String> {
+pub(crate) fn unintended_part(password: &str) -> Option<String> {
     let is_quoted = |quote| password.starts_with(quote) && password.ends_with(quote);
     let defect = if password.contains(['\r', '\n']) {
         "a line break"

@@ -155,8 +155,7 @@ impl PublishedSettings {
 
         let accepted = if comparison.is_ok() { present.ok() } else { None };
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
-        let topics = accepted.as_ref().map(|cluster| Arc::clone(&cluster.topics));
-        send_if_changed(&context.state.topics, topics.filter(|topics| !topics.entries.is_empty()));
+        send_if_changed(&context.state.topics, accepted.as_ref().map(|cluster| Arc::clone(&cluster.topics)));
         let NodeInputs { node, server_properties, .. } = started_with;
         let users = accepted.as_ref().and_then(|cluster| FollowedUsers::of(cluster, node, server_properties));
         send_if_changed(&context.state.followed_users, users);

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use crate::settings_changes::{assert_refused, commit, config_map, update};
 
-const DEFECTS: [(&str, &str); 10] = [
+const DEFECTS: [(&str, &str); 11] = [
+    ("{name: a, partitions: 86400000}", "want at most 10000"),
     ("{name: 'a b'}", "the name is invalid"),
     ("{name: '..'}", "the name is invalid"),
     ("{name: a}, {name: a}", "two entries"),

@@ -105,10 +105,12 @@ fn chart_has_the_schema_of_the_reference() {
     // Helm reads numbers as floats, which change 1.10 and whole numbers beyond these limits.
     let limit = (1_i64 << 53) - 1;
     let value = json!({"type": ["string", "boolean", "integer"], "minimum": -limit, "maximum": limit});
-    for group in definitions["PropertiesByRole"]["properties"].as_object_mut().unwrap().values_mut() {
+    let allow_numbers = |group: &mut Value| {
         group["additionalProperties"] = value.clone();
         group["patternProperties"] = json!({r"\.ratio$": {"type": ["string", "number"]}});
-    }
+    };
+    definitions["PropertiesByRole"]["properties"].as_object_mut().unwrap().values_mut().for_each(allow_numbers);
+    allow_numbers(&mut definitions["TopicSettings"]["properties"]["config"]);
     allow_keys_without_entries(keys, &mut definitions);
     let found = fs::read_to_string(file).unwrap();
     let mut schema: Value = serde_json::from_str(&found).unwrap();

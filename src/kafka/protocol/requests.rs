@@ -206,6 +206,8 @@ impl KafkaApi {
         Self { name: "UnregisterBroker", key: 64, oldest: 0, version: 0, acl: Some("Alter") };
     pub const REGISTER_CONTROLLER: Self =
         Self { name: "ControllerRegistration", key: 70, oldest: 0, version: 0, acl: Some("ClusterAction") };
+    pub const LIST_CLIENT_METRICS: Self =
+        Self { name: "ListClientMetricsResources", key: 74, oldest: 0, version: 0, acl: Some("DescribeConfigs") };
     pub const ADD_RAFT_VOTER: Self = Self { name: "AddRaftVoter", key: 80, oldest: 0, version: 1, acl: Some("Alter") };
     pub const REMOVE_RAFT_VOTER: Self =
         Self { name: "RemoveRaftVoter", key: 81, oldest: 0, version: 0, acl: Some("Alter") };
@@ -238,6 +240,7 @@ impl KafkaApi {
             Self::DESCRIBE_LOG_DIRS.key,
             Self::DESCRIBE_ACLS.key,
             Self::DESCRIBE_SCRAM.key,
+            Self::LIST_CLIENT_METRICS.key,
         ];
         if unpaged.contains(&self.key) { MAX_UNPAGED_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES }
     }

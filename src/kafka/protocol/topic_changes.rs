@@ -41,6 +41,16 @@ impl KafkaConnection {
         self.send_in_batches(KafkaApi::CREATE_PARTITIONS, totals, encode_create_partitions, decode_named_results).await
     }
 
+    /// The names of all subscriptions: request 74, version 0.
+    pub async fn client_metrics_names(&mut self) -> Result<Vec<String>, ConnectionError> {
+        let decode = |mut reader: WireReader<'_>| {
+            let _throttle_time_ms = reader.i32()?;
+            check_error_code(reader.i16()?, None)?;
+            reader.compact_structs(|reader| Ok(reader.compact_string()?.to_owned()))
+        };
+        self.send_request(KafkaApi::LIST_CLIENT_METRICS, WireWriter::new().end_body(), decode).await
+    }
+
     /// The values of `keys` that these resources have themselves, by the name of the resource. Omits topics that no longer exist.
     pub async fn read_own_configs(
         &mut self,

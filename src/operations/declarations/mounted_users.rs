@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
 use crate::cluster::is_placeholder;
-use crate::node::parse_password;
+use crate::node::{parse_password, unintended_part};
 use crate::operations::declarations::user_record::RecordKey;
 use crate::pki::Fingerprint;
 
@@ -16,8 +16,10 @@ pub struct MountedUsers(pub(super) BTreeMap<String, Result<Zeroizing<String>, St
 /// With two mechanisms, their records fit into one request.
 const MAX_USERS: usize = 1000;
 
-/// What Argo CD's plug-in for Vault, SOPS, templates, Bank-Vaults and vals would have replaced.
-const PLACEHOLDERS: [(&str, &str); 5] = [("<", ">"), ("ENC[", "]"), ("{{", "}}"), ("vault:", ""), ("ref+", "")];
+/// What the tools for templates and secrets would have replaced, beyond the references of [`is_placeholder`]: Argo CD's
+/// plug-in for Vault, SOPS, Helm, GitHub, Azure DevOps, Bank-Vaults, vals and 1Password.
+const PLACEHOLDERS: [(&str, &str); 8] =
+    [("<", ">"), ("ENC[", "]"), ("{{", "}}"), ("${", "}"), ("#{", "}#"), ("vault:", ""), ("ref+", ""), ("op://", "")];
 
 impl MountedUsers {
     /// An error is the reason why no login may be changed.
@@ -51,15 +53,32 @@ impl MountedUsers {
 }
 
 fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
-    let password = parse_password(bytes).map_err(|_| "its key is not text in UTF-8")?;
-    let text = password.trim();
-    let has_form = |(start, end): &(&str, &str)| text.starts_with(start) && text.ends_with(end);
-    if is_placeholder(text, |_| false) || PLACEHOLDERS.iter().any(has_form) {
+    let password = parse_password(bytes).map_err(|_| "its key has no password in UTF-8")?;
+    // A text with several lines may be a certificate, which is public.
+    if let Some(part) = unintended_part(&password) {
+        return Err(format!("its key has {part}"));
+    }
+    let has_form = |(start, end): &(&str, &str)| password.starts_with(start) && password.ends_with(end);
+    if is_placeholder(&password, |_| false) || PLACEHOLDERS.iter().any(has_form) {
         return Err("its key has a placeholder that nothing has replaced".to_owned());
     }
-    // Such as a certificate, which is public.
-    if password.contains('\n') {
-        return Err("its key has several lines".to_owned());
-    }
     Ok(password)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_intended_password_is_used() {
+        for text in ["a<b> $c", "a<b> $c\r\n"] {
+            assert_eq!(password(text.as_bytes()).unwrap().as_str(), "a<b> $c");
+        }
+        let placeholders =
+            ["${PW}", "$PW", "${{ secrets.PW }}", "<path:kv/kafka#ann>", "ENC[AES256_GCM]", "#{PW}#", "op://a/b"];
+        for text in placeholders.into_iter().chain(["\"${PW}\"", "\u{feff}pw", "\u{feff}", "pw ", "-----BEGIN\nAAAA\n"])
+        {
+            assert!(password(text.as_bytes()).is_err(), "{text}");
+        }
+    }
 }

@@ -27,7 +27,7 @@ pub(super) fn describe(topic: &str, difference: &TopicDifference, tool: &ConfigT
             )
         }
         TopicDifference::KeptValue { key, found } => format!(
-            "{key} stays {found}, because the brokers' default keeps less. Declare a value, or return to the default{DELETES}, in Kafka's container: {}",
+            "{key} stays {found}, because the brokers' default keeps less. Declare {found} again, or return to the default{DELETES}, in Kafka's container: {}",
             tool.alter_topic(topic, key, None)
         ),
         TopicDifference::DefaultsUnknown => {

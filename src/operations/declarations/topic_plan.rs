@@ -1,6 +1,7 @@
 //! Decides what to write to a declared topic that exists.
 //!
-//! **A write keeps less only than a value that the record has, and only if the entry names the new value.**
+//! **A write keeps less only if a declared value has changed, and the topic still has the former one.** A value that has
+//! left the settings does not count, because the webhook could not warn of its change.
 //!
 //! | the entry's value is | the agent |
 //! |---|---|
@@ -11,9 +12,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{CLEANUP_POLICY, TopicSettings, is_same_value, topic_keeps_less};
+use crate::cluster::{CLEANUP_POLICY, REMOTE_STORAGE, TopicSettings, is_retention, is_same_value, topic_keeps_less};
 use crate::kafka;
 use crate::kafka::{ConfigValues, TopicPartitionInfo};
+use crate::operations::declarations::topic_record::LEFT;
 
 #[derive(Debug, Clone, Default)]
 pub struct ObservedTopic {
@@ -86,7 +88,7 @@ pub fn plan_topic(declared: &TopicSettings, found: &ObservedTopic, defaults: Opt
     plan
 }
 
-/// Whether any value of this key keeps more than `value`.
+/// Whether any value of this key keeps more than `value`. These keep most as a limit, a policy and a switch.
 pub(super) fn may_keep_less(key: &str, value: &str) -> bool {
     ["-1", "", "true"].iter().any(|unlimited| topic_keeps_less(key, value, unlimited))
 }
@@ -101,6 +103,7 @@ fn plan_configs(
     let has =
         |values: &ConfigValues, key: &str, value: &str| values.get(key).is_some_and(|one| is_same_value(one, value));
     let mut plan = TopicPlan { record: declared.config.clone(), ..TopicPlan::default() };
+    let has_left = |key: &str| found.record.contains_key(LEFT) || found.record.contains_key(&format!("{LEFT}.{key}"));
     let mut cuts = Vec::new();
     let mut held = Vec::new();
 
@@ -116,7 +119,7 @@ fn plan_configs(
         };
         if !keeps_less {
             plan.writes.insert(key.clone(), Some(value.clone()));
-        } else if present.is_some_and(|present| has(&found.record, key, present)) {
+        } else if !has_left(key) && present.is_some_and(|present| has(&found.record, key, present)) {
             cuts.push((key, value));
         } else {
             held.push(key);
@@ -143,7 +146,7 @@ fn plan_configs(
     let removed = found.record.iter().filter(|(key, _)| !declared.config.contains_key(*key));
     for (key, value) in removed.filter(|(key, value)| has(&found.values, key, value)) {
         if decides_retention(key) && defaults_of(key)?.iter().any(|default| topic_keeps_less(key, default, value)) {
-            plan.record.insert(key.clone(), value.clone());
+            plan.record.extend([(key.clone(), value.clone()), (format!("{LEFT}.{key}"), String::new())]);
             plan.differences.push(TopicDifference::KeptValue { key: key.clone(), found: value.clone() });
         } else {
             plan.writes.insert(key.clone(), None);
@@ -153,5 +156,5 @@ fn plan_configs(
 }
 
 pub(super) fn decides_retention(key: &str) -> bool {
-    ["0", "delete"].iter().any(|value| may_keep_less(key, value))
+    key == REMOTE_STORAGE || kafka::broker_key_of(key).is_some_and(is_retention)
 }

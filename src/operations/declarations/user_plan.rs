@@ -45,7 +45,7 @@ pub struct LoginChange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UserDifference {
     SetByHand,
-    DeletedByHand,
+    DeletedByHand(ScramMechanism),
     OfNodes,
     /// With the cause.
     NoPassword(String),
@@ -159,8 +159,10 @@ impl UserPlanner<'_> {
             });
         }
 
-        let exists = self.logins.contains_key(by_hand.first()?);
-        Some(if exists { UserDifference::SetByHand } else { UserDifference::DeletedByHand })
+        if by_hand.iter().any(|login| self.logins.contains_key(*login)) {
+            return Some(UserDifference::SetByHand);
+        }
+        by_hand.first().map(|(_, mechanism)| UserDifference::DeletedByHand(*mechanism))
     }
 
     fn is_own(&self, login: &ScramLogin) -> bool {
@@ -182,11 +184,10 @@ impl UserDifference {
     pub(super) fn describe(&self, user: &str) -> String {
         let text = match self {
             Self::SetByHand => {
-                "its password was set by hand, and stays. To use the Secret again, give its key a new password"
-                    .to_owned()
+                "its password was set by hand, and stays even without its key. Give that a new password".to_owned()
             }
-            Self::DeletedByHand => {
-                "its login was deleted by hand. Remove its key, or give that a new password".to_owned()
+            Self::DeletedByHand(mechanism) => {
+                format!("its login with {mechanism} was deleted by hand. Remove its key, or give that a new password")
             }
             Self::OfNodes => "nodes or agents may log in with it, so it is never changed. Remove its key".to_owned(),
             Self::NoPassword(cause) => format!("{cause}, so its login is not changed. Correct the Secret"),

@@ -80,10 +80,8 @@ fn only_a_named_change_of_a_declared_value_deletes_records() {
 
             // Without the changes of declared values, nothing more is deleted than before.
             let mut unnamed = topic.values.clone();
-            for key in entry
-                .config
-                .keys()
-                .filter(|key| before.contains_key(*key) && before.get(*key) == topic.record.get(*key))
+            for key in
+                entry.config.keys().filter(|key| before.contains_key(*key) && before.get(*key) == handled.get(*key))
             {
                 unnamed.insert(key.clone(), before[key].clone());
             }

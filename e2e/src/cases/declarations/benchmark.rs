@@ -36,8 +36,14 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let with_topics = idle_cpu(cluster)?;
     let peak_mb = process::resident_kb(cluster.node(POD)?.sidecar.pid()?, "VmHWM")? / 1000.0;
     cluster.edit_settings(|text| text.split("topics:").next().unwrap_or_default().to_owned())?;
-    context.eventually("the agent has no topics", || {
-        wait::holds(cluster.node(POD)?.agent()?.status()?["declarations"].is_null(), String::new)
+    // A running agent would continue its rounds for some minutes.
+    cluster.node_mut(POD)?.sidecar.stop()?;
+    cluster.start_sidecar(POD)?;
+    context.eventually("the agent has read all partitions", || {
+        cluster
+            .node(POD)?
+            .agent()?
+            .check_response_contains("/v1/safe-to-stop", &format!("{} partitions", TOPICS + TOOL_RUNS))
     })?;
     let added_cpu = 100.0 * (with_topics - idle_cpu(cluster)?);
 

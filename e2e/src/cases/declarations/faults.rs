@@ -18,6 +18,7 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     stale_writer_waits(declaring)?;
     frozen_writer_returns(declaring)?;
     killed_writer_is_continued(declaring)?;
+    broker_that_is_down_blocks_nothing(declaring)?;
     records_are_lost(declaring)?;
     all_pods_restart(declaring)
 }
@@ -88,6 +89,18 @@ fn killed_writer_is_continued(declaring: &mut DeclaringCluster<'_>) -> Result<()
         declaring.expect_report("topics", |report| report["revision"] == revision && report["applied"] == 2)?;
     }
     Ok(())
+}
+
+/// Its new agent cannot get the key for the revision of its users.
+fn broker_that_is_down_blocks_nothing(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.cluster.stop_pod("demo-2")?;
+    declaring.cluster.start_sidecar("demo-2")?;
+    let agent = declaring.cluster.node("demo-2")?.agent()?;
+    wait::until("its agent votes", || agent.check_response_contains("/v1/status", "scramUsersFolder"))?;
+
+    declaring.change_secret(&USERS, 3)?;
+    declaring.cluster.start_kafka("demo-2")?;
+    declaring.cluster.wait_for_all_brokers()
 }
 
 fn await_first_agent(declaring: &DeclaringCluster<'_>, revision: &serde_json::Value) -> Result<()> {

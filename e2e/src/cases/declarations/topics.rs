@@ -27,7 +27,7 @@ fn orders(retention: &str) -> String {
 
 fn new_topics_beside_bad_entries(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     let spelt = "cleanup.policy: 'compact, delete', min.cleanable.dirty.ratio: '0.50', preallocate: 'FALSE'";
-    let bad = "{name: 'a b'}, {name: wide, replicationFactor: 9}, {name: huge, partitions: 20000}, {name: typo, config: {retention: 1}}";
+    let bad = "{name: 'a b'}, {name: wide, replicationFactor: 9}, {name: huge, partitions: 10000, config: {segment.ms: 1000000}}, {name: typo, config: {retention: 1}}";
     let differences = declaring.commit(&format!("{{name: prices, partitions: 3, config: {{{spelt}}}}}, {bad}"), 1)?;
     declaring.verify_partitions("prices", 3)?;
     declaring.verify_config("prices", "cleanup.policy", "compact,delete")?;
@@ -92,10 +92,16 @@ fn existing_topic_keeps_its_record(declaring: &mut DeclaringCluster<'_>) -> Resu
     verify_reports(declaring)?;
 
     declaring.commit(&orders(YEAR), 1)?;
-    declaring.commit("", 0)?;
-    declaring.verify_config("orders", RETENTION, YEAR)?;
     let differences = declaring.commit("{name: orders}", 0)?;
     declaring.expect_difference(&differences, "the brokers' default keeps less")?;
+
+    // The webhook cannot warn if a key or an entry returns with a shorter value.
+    declaring.commit(&orders(DAY), 0)?;
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.commit("", 0)?;
+    declaring.commit(&orders(DAY), 0)?;
+    declaring.verify_config("orders", RETENTION, YEAR)?;
+    declaring.commit(&orders(YEAR), 1)?;
 
     // The rollback of an extension.
     declaring.commit(&orders(MONTH), 1)?;

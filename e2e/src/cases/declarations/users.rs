@@ -50,7 +50,10 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
 
     declaring.tools(&(set_by_hand("ann", "by-hand") + &delete_by_hand("bob")))?;
     let differences = declaring.change_secret(&[("ann", "a2"), ("bob", "b1")], 0)?;
-    declaring.expect_difference(&differences, "User:bob of scramUsersFolder: its login was deleted by hand")?;
+    declaring.expect_difference(
+        &differences,
+        "User:bob of scramUsersFolder: its login with SCRAM-SHA-512 was deleted by hand",
+    )?;
     verify_no_names(declaring, &differences, &["ann", "bob"])?;
     declaring.verify_logins(&[("ann", "by-hand", true), ("bob", "b1", false), ("other", "o2", false)])?;
 

@@ -62,9 +62,11 @@ fn existing_topic(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
         kafka.upgrade_chart(&[&entry(days)])?;
         expect_status("topics: 1 of 1 applied")?;
     }
-    kafka.upgrade_chart(&["settings: {topics: []}"])?;
     expect_topic("retention.ms=31536000000")?;
-    reader.run("helm rollback events $(($(helm get metadata events | sed -n 's/^REVISION: //p') - 2))\n", "")?;
+    reader.run("helm rollback events\n", "")?;
+    expect_status("topics: 1 of 1 applied")?;
+    kafka.upgrade_chart(&["settings: {topics: []}"])?;
+    kafka.upgrade_chart(&[&entry(30)])?;
     expect_status("topics: 1 of 1 applied")?;
     expect_topic("retention.ms=2592000000")?;
 

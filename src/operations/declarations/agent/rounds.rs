@@ -103,17 +103,20 @@ impl<'a> Rounds<'a> {
         };
         let mut reports = peer_snapshots(self.context, &brokers, select).await;
         reports.push(select(own_id, Some(&self.context.publisher.latest())));
+        // A broker whose Kafka is down cannot get the key for the revision of its users. It does not contradict.
+        let own = self.own_report().and_then(|own| own.revision);
+        let counts = |revision: &Option<Fingerprint>| revision.is_some() || own.is_none();
         let ballots = Vec::from_iter(reports.into_iter().map(|(node_id, is_serving, declarations)| Ballot {
             node_id,
             is_serving,
-            intent: declarations.get(self.subject).map(|report| report.revision),
+            intent: declarations.get(self.subject).map(|report| report.revision).filter(counts),
         }));
 
-        match majority_vote(own_id, &self.own_report().and_then(|own| own.revision), &ballots) {
+        match majority_vote(own_id, &own, &ballots) {
             ClusterVote::Write => Ok(()),
             ClusterVote::LeaveToPeer => Err(RoundEnd::NotWriter),
             ClusterVote::Wait(cause) => {
-                Err(RoundEnd::Waits(format!("{cause}. A change reaches all pods within two minutes")))
+                Err(RoundEnd::Waits(format!("{cause}. Changed settings and Secrets reach a pod within two minutes")))
             }
         }
     }

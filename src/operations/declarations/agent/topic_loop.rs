@@ -7,7 +7,7 @@ use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, read_configs};
 use crate::base::reporting::{named, pluralize};
@@ -23,7 +23,9 @@ use crate::operations::declarations::topic_advice;
 use crate::operations::declarations::topic_plan::{
     ObservedTopic, TopicDifference, TopicPlan, decides_retention, plan_topic,
 };
-use crate::operations::declarations::topic_record::{RECORD_KEY, parse_record, record_name, record_update};
+use crate::operations::declarations::topic_record::{
+    RECORD_KEY, mark_as_left, parse_record, record_name, record_update, recorded_topic,
+};
 use crate::program::run_concurrently;
 
 struct ExistingTopic<'a> {
@@ -36,6 +38,9 @@ struct ExistingTopic<'a> {
 
 const MAX_CONCURRENT_BROKERS: usize = 8;
 
+/// The rounds continue for this long, so that all pods get the change and the last records are marked.
+const TIME_AFTER_LAST_ENTRY: Duration = Duration::from_mins(4);
+
 /// Never returns.
 pub(crate) async fn run(context: Rc<SidecarContext>) {
     if !context.channels.roles.is_broker() {
@@ -43,8 +48,13 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     }
     let mut settings = context.state.topics.subscribe();
     let mut rounds = Rounds::new(&context, TOPICS);
+    let mut needed_until = Instant::now();
     loop {
         let topics = settings.borrow_and_update().clone();
+        if topics.as_ref().is_some_and(|topics| !topics.entries.is_empty()) {
+            needed_until = Instant::now() + TIME_AFTER_LAST_ENTRY;
+        }
+        let topics = topics.filter(|_| Instant::now() < needed_until);
         let pause = if let Some(topics) = topics {
             rounds.announce(Some(topics.revision), topics.entries.len());
             let result = run_round(&rounds, &topics).await;
@@ -78,6 +88,7 @@ async fn apply(
 ) -> Result<RoundReport, ConnectionError> {
     let valid =
         Vec::from_iter(topics.entries.iter().filter(|entry| entry.defect.is_none()).map(|entry| &entry.settings));
+    mark_removed_entries(connection, topics).await?;
     let (mut existing, missing) = observe(connection, &valid).await?;
     let needs_defaults = |topic: &ExistingTopic<'_>| topic.plan.differences.contains(&TopicDifference::DefaultsUnknown);
     if existing.iter().any(needs_defaults) {
@@ -128,6 +139,21 @@ async fn apply(
             .extend(topic.plan.differences.iter().map(|one| topic_advice::describe(topic.name(), one, &tool)));
     }
     Ok(report)
+}
+
+async fn mark_removed_entries(
+    connection: &mut KafkaConnection,
+    topics: &DeclaredTopics,
+) -> Result<(), ConnectionError> {
+    let declared = BTreeSet::from_iter(topics.entries.iter().map(|entry| entry.settings.name.as_str()));
+    let names = connection.client_metrics_names().await?;
+    let removed = names.iter().filter(|name| recorded_topic(name).is_some_and(|topic| !declared.contains(topic)));
+    let resources = Vec::from_iter(removed.map(|name| ConfigResource::ClientMetrics(name)));
+
+    let records = connection.read_own_configs(&resources, &[RECORD_KEY]).await?;
+    connection
+        .alter_configs(&Vec::from_iter(records.iter().filter_map(|(name, record)| mark_as_left(name, record))))
+        .await
 }
 
 /// The existing topics, with plans that lack the brokers' defaults, and the missing ones.

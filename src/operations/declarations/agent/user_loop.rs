@@ -81,7 +81,6 @@ impl UserRounds<'_> {
         let mounted = match mounted {
             Ok(mounted) if !settings.mechanisms.is_empty() => mounted,
             unusable => {
-                self.rounds.vote().await?;
                 let cause = unusable.as_ref().err().map_or("no listener has SCRAM", String::as_str);
                 return Err(RoundEnd::Waits(cause.to_owned()));
             }
