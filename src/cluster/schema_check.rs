@@ -254,9 +254,9 @@ mod tests {
                 "3:7 `name` is a list; want a string",
                 r#"5:9 `formed` is "yes"; want true or false"#,
                 "6:1 unknown key `repliacs`; known here: agent, apiVersion, authorizer, bindHost, bootstrapService, certificates, clients, \
-                 clusterDomain, clusterId, formed, host, kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, \
-                 properties, propertiesFolder, quorum, reload, runFolder, scramUsers, service, storage, strictProperties, \
-                 superUsers",
+                 clusterDomain, clusterId, consumerLagMetrics, formed, host, kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, \
+                 properties, propertiesFolder, quorum, reload, runFolder, scramUsers, scramUsersFolder, service, storage, \
+                 strictProperties, superUsers, topics",
                 "7:1 unknown key `Pools`; did you mean `pools`?",
                 r#"10:19 `pools[0].roles[1]` is "voter"; want broker or controller"#,
                 r#"11:13 `pools[0].replicas` is "-1"; want a whole number from 0 to 4294967295"#,

@@ -85,7 +85,8 @@ fn existing_topic(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
 
 fn users(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let expect_login = |user: &str, password: &str, want: bool| {
-        let commands = with_password(user, password, "topics --list");
+        let commands =
+            with_password(user, password, "topics --list").replace(".kafka.svc", &format!(".{}.svc", kafka.namespace));
         kafka.context.eventually(&format!("{user} logs in with {password}: {want}"), || {
             let result = reader.run(&commands, "").map_err(|error| format!("{error:#}"));
             let is_rejected = result.as_ref().is_err_and(|error| error.contains("invalid credentials"));
