@@ -155,8 +155,8 @@ pub struct AgentSettings {
     pub port: u16,
     /// The port for orders, such as a renewal. It is bound to a loopback address only.
     pub orders_port: u16,
-    /// The value in the pod's spec: the time for a whole stop. If you write it, also with the default value, the preStop
-    /// hook may use most of it. Otherwise the hook waits for only 10 s, unless another node is stopping.
+    /// The pod's grace period. If this key is set, even to 300, the preStop hook may wait for most of that time. If it is
+    /// not set, the hook waits 10 s, or longer while another node is stopping.
     #[schemars(extend("default" = DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS))]
     pub termination_grace_period_seconds: Option<u32>,
     /// Whether the agent writes Events about its pod: renewals, failures and conditions that need attention. The
