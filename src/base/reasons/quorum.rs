@@ -258,7 +258,7 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The node is the leader of the quorum.
     ///
-    /// If you choose the order, stop it last.
+    /// When you stop several nodes, stop this one last.
     NodeIsLeader,
 
     /// For some partitions, only the replica on this broker is in sync. Without it they are unavailable, and its disk

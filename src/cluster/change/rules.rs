@@ -163,7 +163,8 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         kind: ChangeKind::Stages,
         note: "Between nodes: add a listener, let the nodes use it, and remove the old one \
                ([example](../adopt/README.md#change-a-cluster-without-tls-to-tls)). A listener for clients alone may \
-               change in one step, which can lock out its clients. With the chart, its ports need the stages too.",
+               change in one step, which can lock out its clients. With the chart, a new port for clients needs \
+               stages: add a listener, move the clients, and remove the old one.",
         check: Some(connections::listeners),
     },
     ChangeRule {
