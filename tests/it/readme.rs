@@ -35,6 +35,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/clients.rs"),
         include_str!("../../e2e/src/cases/kubernetes/company_ca.rs"),
         include_str!("../../e2e/src/cases/kubernetes/copied_truststore.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/declarations.rs"),
         include_str!("../../e2e/src/cases/kubernetes/getting_started.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/cas.rs"),
         include_str!("../../e2e/src/cases/kubernetes/guides/gateway.rs"),

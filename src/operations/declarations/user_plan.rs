@@ -126,7 +126,9 @@ impl UserPlanner<'_> {
     ) -> Option<UserDifference> {
         // A mechanism that has left the listeners follows too, or its return would bring back an old password.
         let logins = ScramMechanism::ALL.iter().map(|mechanism| (user.to_owned(), *mechanism));
-        let logins = logins.filter(|login| self.settings.mechanisms.contains(&login.1) || records.contains_key(login));
+        let logins = logins.filter(|login| {
+            self.settings.mechanisms.contains(&login.1) || records.contains_key(login) || self.is_own(login)
+        });
         let logins = Vec::from_iter(logins);
         let records_of = |login: &ScramLogin| records.get(login).map(Vec::as_slice).unwrap_or_default();
 
