@@ -343,6 +343,8 @@ mod tests {
         ("certificates: {a: {crls: [", "a,", "]}}", "certificates.a.crls", 64),
         ("superUsers: [", "a,", "]", "superUsers", 1000),
         ("scramUsers: [", "{name: a, mechanism: PLAIN, passwordFile: f},", "]", "scramUsers", 1000),
+        ("topics: [", "{name: a#},", "]", "topics", 5000),
+        ("topics: [{name: a, config: {", "a#: x,", "}}]", "topics[0].config", 100),
         (
             "quorum: {type: dynamic, initialControllers: [",
             "{nodeId: 7, directoryId: x},",
@@ -366,7 +368,7 @@ mod tests {
             let message = format!("`{key}` has {} entries; want at most {most}", most + 1);
             let found = findings(&yaml(most + 1));
             assert!(found.iter().any(|one| one.ends_with(&message)), "{message}\n{found:#?}");
-            for found in [found, findings(&yaml(2000))] {
+            for found in [found, findings(&yaml(2000.max(most + 1000)))] {
                 assert!((1..=5).contains(&found.len()), "{key}: {found:#?}");
             }
             let found = findings(&yaml(*most));
