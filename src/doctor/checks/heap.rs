@@ -17,7 +17,10 @@ const MIN_OVERHEAD_BYTES: f64 = 80.0 * MIB;
 /// `set` is the StatefulSet of a pod that was resized while its Kafka ran. The pod does not record the limit at
 /// the start. Its template is an estimate of that, because an autoscaler may have admitted the pod with another one.
 pub fn check_heap(pod: &ClusterPod, set: Option<&Value>) -> Option<DoctorFinding> {
-    let (options, limit) = pod.heap_options_and_limit().filter(|_| pod.is_kafka_running())?;
+    if !pod.is_kafka_running() {
+        return None;
+    }
+    let (options, limit) = pod.heap_options_and_limit()?;
     let (heap, basis, next) = match jvm_option(options, "-Xmx") {
         Some(size) => (heap_bytes(size)?, "", NextCommand::Describe),
         None => {
@@ -39,7 +42,8 @@ pub fn check_heap(pod: &ClusterPod, set: Option<&Value>) -> Option<DoctorFinding
     };
 
     let does_fit = heap + MIN_OVERHEAD_BYTES <= limit;
-    let (heap, limit) = (heap / MIB, limit / MIB);
+    let heap = heap / MIB;
+    let limit = limit / MIB;
     let cause = format!(
         "{basis}its heap may grow to {heap:.0} MiB, but its memory limit is {limit:.0} MiB, so it is killed when the heap fills"
     );

@@ -195,7 +195,9 @@ fn read_result<'a>(reader: &mut WireReader<'a>) -> Result<ResourceResult<'a>, Wi
 fn read_config<'a>(reader: &mut WireReader<'a>) -> Result<DescribedConfig<'a>, WireError> {
     let key = reader.compact_string()?;
     let value = reader.compact_nullable_string()?;
-    let (_read_only, source, _is_sensitive) = (reader.i8()?, reader.i8()?, reader.i8()?);
+    let _read_only = reader.i8()?;
+    let source = reader.i8()?;
+    let _is_sensitive = reader.i8()?;
     let synonyms = reader.compact_structs(read_synonym)?;
     let _config_type = reader.i8()?;
     let _documentation = reader.compact_nullable_string()?;

@@ -54,7 +54,8 @@ pub(crate) fn decode_consumer_members(mut reader: WireReader<'_>) -> Result<ByGr
         let _message = reader.compact_nullable_string()?;
         let group = reader.compact_string()?;
         let _state = reader.compact_string()?;
-        let (_group_epoch, _assignment_epoch) = (reader.i32()?, reader.i32()?);
+        let _group_epoch = reader.i32()?;
+        let _assignment_epoch = reader.i32()?;
         let _assignor = reader.compact_string()?;
         let members = reader.compact_structs(skip_consumer_member)?;
         let _authorized_operations = reader.i32()?;

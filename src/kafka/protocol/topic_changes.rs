@@ -135,9 +135,11 @@ fn decode_create_topics(mut reader: WireReader<'_>) -> Result<Rejections, Respon
         let _id = reader.uuid()?;
         let code = reader.i16()?;
         let message = reader.compact_nullable_string()?;
-        let (_partitions, _replication_factor) = (reader.i32()?, reader.i16()?);
+        let _partitions = reader.i32()?;
+        let _replication_factor = reader.i16()?;
         for _ in 0..reader.compact_length()?.unwrap_or_default() {
-            let (_key, _value) = (reader.compact_string()?, reader.compact_nullable_string()?);
+            let _key = reader.compact_string()?;
+            let _value = reader.compact_nullable_string()?;
             // `readOnly`, `configSource` and `isSensitive`.
             reader.take(3)?;
             reader.skip_tagged_fields()?;

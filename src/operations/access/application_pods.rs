@@ -109,7 +109,7 @@ async fn query_namespace(session: &ClusterSession, namespace: &str) -> Result<Ve
     Ok(applications)
 }
 
-/// Whether the sidecar gets its certificates for the cluster of this session.
+/// Whether the sidecar gets its certificates for the selected cluster.
 pub(super) fn is_of_cluster(status: &ClientSidecarStatus, session: &ClusterSession) -> bool {
     status.cluster == format!("{}.{}", session.api.namespace(), session.cluster)
 }

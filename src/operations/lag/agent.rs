@@ -42,8 +42,9 @@ async fn read_repeatedly(context: &SidecarContext) {
     loop {
         endpoints.refresh(context);
         // A broker that is cut off from the controllers still lists its former groups, with frozen offsets.
-        let is_serving = context.publisher.latest().is_serving_broker();
-        let Some(own_broker) = endpoints.own_broker.as_ref().filter(|_| is_serving) else {
+        let own_broker =
+            if context.publisher.latest().is_serving_broker() { endpoints.own_broker.as_ref() } else { None };
+        let Some(own_broker) = own_broker else {
             publish(context, ConsumerLag::Unknown);
             sleep(RETRY_PAUSE).await;
             continue;

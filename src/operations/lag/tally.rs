@@ -73,7 +73,10 @@ impl LagTally {
             group.has_all_lags = true;
             for CommittedOffsets { topic, partitions } in topics {
                 // The offsets of a deleted topic can outlast it.
-                let Some(ends) = ends.get(topic.as_str()).filter(|_| !partitions.is_empty()) else { continue };
+                if partitions.is_empty() {
+                    continue;
+                }
+                let Some(ends) = ends.get(topic.as_str()) else { continue };
                 match total_lag(&partitions, ends) {
                     Some(records) => {
                         largest = largest.max(records);

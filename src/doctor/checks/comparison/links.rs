@@ -113,7 +113,8 @@ pub fn compare_links(
         let is_of_node = |other: &DoctorFinding| other.pod == finding.pod;
         let is_only_fault = findings.iter().all(is_of_node) && failed.is_empty() && own.len() > 1;
         let can_move = is_only_fault && finding.reason == Reason::NodeCutOff;
-        findings.push(match node.move_hint(pods).filter(|_| can_move) {
+        let hint = if can_move { node.move_hint(pods) } else { None };
+        findings.push(match hint {
             Some(hint) => finding.with_stop_advice(&hint),
             None => finding,
         });

@@ -54,8 +54,9 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         if topics.as_ref().is_some_and(|topics| !topics.entries.is_empty()) {
             needed_until = Instant::now() + TIME_AFTER_LAST_ENTRY;
         }
-        let topics = topics.filter(|_| Instant::now() < needed_until);
-        let pause = if let Some(topics) = topics {
+        let pause = if let Some(topics) = topics
+            && Instant::now() < needed_until
+        {
             rounds.announce(Some(topics.revision), topics.entries.len());
             let result = run_round(&rounds, &topics).await;
             rounds.finish(result)

@@ -141,7 +141,10 @@ impl UserRounds<'_> {
     async fn update_key(&mut self, logins: &ScramLogins) -> Result<(), RoundEnd> {
         let login = RecordKey::find_login(logins);
         self.key.take_if(|(known, _)| Some(&*known) != login);
-        let Some(login) = login.filter(|_| self.key.is_none()) else { return Ok(()) };
+        if self.key.is_some() {
+            return Ok(());
+        }
+        let Some(login) = login else { return Ok(()) };
 
         let credential = read_credentials(self.rounds.context, [login.clone()].into()).await.remove(login);
         let credential =
@@ -164,8 +167,11 @@ async fn read_credentials(
     context: &SidecarContext,
     logins: BTreeSet<ScramLogin>,
 ) -> BTreeMap<ScramLogin, ScramCredential> {
+    if logins.is_empty() {
+        return BTreeMap::new();
+    }
     let folder = context.inputs.as_ref().and_then(|inputs| inputs.cluster.metadata_folder_of(&inputs.node));
-    let Some(folder) = folder.filter(|_| !logins.is_empty()) else { return BTreeMap::new() };
+    let Some(folder) = folder else { return BTreeMap::new() };
     let read = spawn_blocking(move || storage::read_scram_credentials(&folder.join(METADATA_PARTITION), &logins));
     read.await.unwrap_or_default()
 }
