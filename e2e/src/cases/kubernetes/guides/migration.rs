@@ -133,7 +133,8 @@ pub(crate) fn from_bitnami(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let outside = format!("{login} -X sasl.password=$(cat users/user1) -t orders");
     exchange_record(kafka, &reader, &outside, "through the node ports")?;
     reader.run(&format!("! {login} -X sasl.password=wrong -L\n"), "Invalid username or password")?;
-    reader.run(CONSUME_WITH_SCRAM, "through the node ports")?;
+    let consume = || reader.run(CONSUME_WITH_SCRAM, "through the node ports");
+    kafka.context.eventually("the user of the Secret consumes with SCRAM", consume)?;
     use_second_listener(kafka, &reader)?;
     kafka
         .context
