@@ -184,7 +184,8 @@ fn single_replica(kafka: &KafkaPods<'_>) -> Result<()> {
         wait::holds(admitted.stderr.contains(warning), || admitted.output())
     })?;
     let printed = kafka.expect_plugin_succeeds(&["restart", "events-1"])?.stdout;
-    kafka.context.verify_observed("restart prints the warning", printed.contains(warning), &printed)?;
+    let with_name = "PartitionsNotReplicated: 1 partition (single-0): the only replica";
+    kafka.context.verify_observed("restart prints the warning with the name", printed.contains(with_name), &printed)?;
     expect_all_admitted(kafka)
 }
 
