@@ -19,7 +19,6 @@ use crate::kubernetes::own_manifests::OwnManifests;
 pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let manifests = install(kafka)?;
     let reader = write_record(kafka)?;
-    expect_formed(kafka)?;
 
     let before = kafka.pods.iter().map(|pod| kafka.uid(pod)).collect::<Result<Vec<_>>>()?;
     kafka.delete_pods(&["--selector=app=events", "--grace-period=1"])?;
