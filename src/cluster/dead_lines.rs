@@ -27,19 +27,16 @@ pub struct DeadLine {
     pub message: String,
 }
 
-/// Without those that have Kafka's default, such as the 168 hours of its sample file.
+/// Those among the first [`MAX_LINES_OUTSIDE_POD`] lines of the settings and of each pool.
 pub fn dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
-    let has_default = |line: &PropertyLine| kafka_default(&line.key).is_some_and(|value| has_value(line, value));
-    let settings = cluster.properties.all_lines();
-    let lines = settings.iter().chain(pod_lines.values().flatten()).filter(|line| !has_default(line));
-    find_among(lines, cluster, pod_lines)
+    find_among_first(MAX_LINES_OUTSIDE_POD, cluster, pod_lines)
 }
 
-/// The same as far as one node can tell from its `properties`.
+/// All, as far as one node can tell from its `properties`.
 pub fn dead_lines_of_node(cluster: &Cluster, pool: &Pool, properties: &ServerProperties) -> Vec<DeadLine> {
     let all = properties.replaced.iter().chain(&properties.lines).chain(&properties.of_other_roles);
     let own = all.filter(|line| matches!(line.origin, PropertyOrigin::File(_) | PropertyOrigin::Environment(_)));
-    dead_lines(cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
+    find_among_first(usize::MAX, cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
 }
 
 /// A refusal for each dead line that `now` has and `before` has not. A cluster that runs with one can make other changes.
@@ -57,6 +54,15 @@ impl DeadLine {
     pub(crate) fn refusal(self) -> Finding {
         Finding::refusal(Reason::PropertiesUnused, self.message)
     }
+}
+
+/// Without those that have Kafka's default, such as the 168 hours of its sample file.
+fn find_among_first(count: usize, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {
+    let has_default = |line: &PropertyLine| kafka_default(&line.key).is_some_and(|value| has_value(line, value));
+    let settings = cluster.properties.all_lines();
+    let lines = pods.values().flat_map(|lines| lines.iter().take(count));
+    let lines = settings.iter().take(count).chain(lines);
+    find_among(lines.filter(|line| !has_default(line)), cluster, pods)
 }
 
 fn find_among<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {

@@ -171,3 +171,25 @@ fn node_with_a_dead_line_restarts_and_doctor_fails() {
     let _sidecar = start_sidecar(&cluster, &[]);
     status_with(&cluster, "broker.properties) reaches no node");
 }
+
+/// Each unknown key is compared with all of Kafka's, and all namespaces share the webhook.
+#[tokio::test]
+async fn webhook_leaves_the_end_of_a_long_list_to_init() {
+    let objects = FakeApiObjects::default();
+    let unformed = settings(&[COMBINED], "") + &FORMED.replace("formed: true\n", "");
+    objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&unformed));
+    let cluster = single_node();
+
+    for (others, is_refused_by_webhook) in [(255, true), (256, false)] {
+        let names = Vec::from_iter((0..others).map(|number| format!("KAFKA_A_PLUGIN_{number}")));
+        let mut variables = Vec::from_iter(names.iter().map(|name| (name.as_str(), "1")));
+        variables.push(("KAFKA_LOG_RETENTION_DAYS", "9"));
+
+        let review = update_beside(&objects, "statefulsets", &Value::Null, &set("events", &variables)).await;
+        assert_eq!(review.is_err(), is_refused_by_webhook, "{others}: {review:?}");
+
+        variables.push(POD_VARIABLE);
+        let output = cluster.init(&variables);
+        assert!(!output.status.success() && text(&output.stderr).contains("KAFKA_LOG_RETENTION_DAYS"), "{output:?}");
+    }
+}
