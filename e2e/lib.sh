@@ -56,7 +56,7 @@ start_program() {
     [[ -n "${CARGO_TARGET_DIR-}" ]] || lock_target_folder
     cd "$REPO_DIR" || exit
     retry cargo fetch --locked || die 1 "cargo could not fetch crates"
-    # Also builds kraftlet, which the program needs; see Programs::copy_built in e2e/src/testbed/programs.rs.
+    # Also builds kraftlet, which the program needs; see copy_binary in e2e/src/testbed/programs.rs.
     # There are no examples. The option selects the features of the tests, so that they reuse this build.
     cargo build --locked --workspace --examples --bin kraftlet --bin "$1" \
         || die 2 "kraftlet or $1 of e2e/src/bin does not build"

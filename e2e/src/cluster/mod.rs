@@ -28,7 +28,7 @@ use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::java_client::{JavaClient, KafkaClient};
 use crate::process::{ProcessOutput, output_of};
 use crate::testbed::Testbed;
-use crate::testbed::programs::Programs;
+use crate::testbed::programs::{BuildProfile, Programs};
 use crate::testbed::release::KafkaRelease;
 use crate::wait;
 
@@ -67,12 +67,14 @@ impl TestCluster {
         cluster.with_new_settings(spec)
     }
 
-    /// As [`Self::from_spec`], unless `KRAFTLET_FAULT_BINARY` has the path of another binary, such as an earlier release.
+    /// With the binary of the dev profile, because the faults are preloaded libraries and that of the release is static.
+    /// `KRAFTLET_FAULT_BINARY` may have the path of another one, such as an earlier release.
     pub fn for_faults(testbed: &Testbed, folder: &Path, spec: &ClusterSpec) -> Result<Self> {
-        match std::env::var_os("KRAFTLET_FAULT_BINARY") {
-            Some(binary) => Self::of_binary(testbed, folder, spec, binary.into()),
-            None => Self::from_spec(testbed, folder, spec),
-        }
+        let binary = match std::env::var_os("KRAFTLET_FAULT_BINARY") {
+            Some(binary) => binary.into(),
+            None => testbed.binary(BuildProfile::Dev)?,
+        };
+        Self::of_binary(testbed, folder, spec, binary)
     }
 
     fn with_new_settings(mut self, spec: &ClusterSpec) -> Result<Self> {
@@ -104,7 +106,7 @@ impl TestCluster {
         Ok(Self {
             folder: folder.to_owned(),
             release,
-            programs: testbed.programs()?.clone(),
+            programs: testbed.programs()?,
             addresses: AddressRange::claim()?,
             nodes: BTreeMap::new(),
             java_client: OnceLock::new(),

@@ -38,7 +38,7 @@ pub struct RunOptions {
     /// Run the other builds: images, platforms, fuzzing and licences
     #[arg(long)]
     pub packaging: bool,
-    /// Run the functional cases, benchmarks and packaging. Without --only, pods get the release binary
+    /// Run the functional cases, benchmarks and packaging. Without --only, they get the release binary
     #[arg(long)]
     pub all: bool,
     /// Run only cases whose name contains this text; can be repeated. Selects from the whole matrix
@@ -68,10 +68,10 @@ pub struct RunOptions {
     /// Use all seeds and rounds, as the weekly run and the published figures do
     #[arg(long)]
     pub full_size: bool,
-    /// Run pods with the release binary, whose build takes minutes
+    /// Test the release binary, whose build takes minutes
     #[arg(long)]
     pub release_binary: bool,
-    /// Run pods with the binary of the dev profile, also with --all
+    /// Test the binary of the dev profile, also with --all
     #[arg(long, conflicts_with = "release_binary")]
     pub dev_binary: bool,
     /// Print the log of each case while it runs

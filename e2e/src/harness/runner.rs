@@ -25,6 +25,7 @@ use crate::kubernetes::KubernetesCluster;
 use crate::logs::log_tails;
 use crate::machine;
 use crate::testbed::Testbed;
+use crate::testbed::programs::BuildProfile;
 
 type TrialResult = Result<Completion, Failed>;
 
@@ -55,6 +56,7 @@ pub fn run(options: &RunOptions, cases: Vec<TestCase>, passed: &PassedCases, run
 
     // Builds the programs first, because some cases lock cargo's target folder for minutes. An error is ignored here:
     // each case that needs the programs reports it.
+    let _ = testbed.binary(BuildProfile::Dev);
     let _ = testbed.programs();
 
     let (trials, senders) = trials(&cases, is_done, &skipped);

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use anyhow::{Result, anyhow};
 
 use crate::cache::TestCache;
-use crate::testbed::programs::{BuildProfile, Programs, build_release_binary};
+use crate::testbed::programs::{BuildProfile, Programs, copy_binary};
 use crate::testbed::release::{ClassArchive, KafkaRelease};
 
 /// The releases that have golden files. The demo offers the same.
@@ -24,12 +24,12 @@ pub struct Testbed {
     pub cache: TestCache,
     /// Each case has its own folder below it.
     pub run_folder: PathBuf,
-    /// The binary for pods, and for the other cases that work with either.
+    /// The binary of all cases that work with either.
     pub profile: BuildProfile,
     /// Whether random cases and benchmarks use all their seeds and rounds.
     pub is_full_size: bool,
     train: ArchiveTraining,
-    programs: OnceLock<Result<Programs, String>>,
+    dev_binary: OnceLock<Result<PathBuf, String>>,
     release_binary: OnceLock<Result<PathBuf, String>>,
     releases: Mutex<BTreeMap<String, Arc<ReleaseSlot>>>,
 }
@@ -49,30 +49,29 @@ impl Testbed {
             profile: BuildProfile::Dev,
             is_full_size: false,
             train,
-            programs: OnceLock::new(),
+            dev_binary: OnceLock::new(),
             release_binary: OnceLock::new(),
             releases: Mutex::new(BTreeMap::new()),
         })
     }
 
-    /// kraftlet of this checkout, copied by the first call. An error is returned by each call.
-    pub fn programs(&self) -> Result<&Programs> {
-        let programs =
-            self.programs.get_or_init(|| Programs::copy_built(&self.run_folder).map_err(|error| format!("{error:#}")));
-        programs.as_ref().map_err(|error| anyhow!("{error}"))
+    /// kraftlet of this checkout, in the profile of the run.
+    pub fn programs(&self) -> Result<Programs> {
+        Ok(Programs { kraftlet: self.binary(self.profile)? })
     }
 
-    /// The path of kraftlet's release binary, built by the first call. A build error is returned by each call.
     pub fn release_binary(&self) -> Result<PathBuf> {
-        let path = self.release_binary.get_or_init(|| build_release_binary().map_err(|error| format!("{error:#}")));
-        path.clone().map_err(|error| anyhow!("{error}"))
+        self.binary(BuildProfile::Release)
     }
 
+    /// The first call builds and copies it. An error is returned by each call.
     pub fn binary(&self, profile: BuildProfile) -> Result<PathBuf> {
-        match profile {
-            BuildProfile::Dev => Ok(self.programs()?.kraftlet.clone()),
-            BuildProfile::Release => self.release_binary(),
-        }
+        let slot = match profile {
+            BuildProfile::Dev => &self.dev_binary,
+            BuildProfile::Release => &self.release_binary,
+        };
+        let path = slot.get_or_init(|| copy_binary(profile, &self.run_folder).map_err(|error| format!("{error:#}")));
+        path.clone().map_err(|error| anyhow!("{error}"))
     }
 
     /// A number of seeds, rounds or minutes for this run.

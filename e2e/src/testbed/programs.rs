@@ -17,10 +17,8 @@ pub enum BuildProfile {
     Release,
 }
 
-/// The binary is a copy in the folder of the run, so that later builds do not change it.
 #[derive(Debug, Clone)]
 pub struct Programs {
-    /// Built with the dev profile.
     pub kraftlet: PathBuf,
 }
 
@@ -35,20 +33,23 @@ impl Programs {
     pub fn random_id(&self) -> Result<String> {
         Ok(output_of(&mut self.command(&["cluster-id"]))?.trim().to_owned())
     }
-
-    /// Takes what `start_program` in e2e/lib.sh has built. A call of cargo could wait for the lock of a case that compiles.
-    pub fn copy_built(run_folder: &Path) -> Result<Self> {
-        let folder = run_folder.join("programs");
-        fs::create_dir_all(&folder)?;
-        let kraftlet = copy(&target_folder().join("debug/kraftlet"), &folder)?;
-        Ok(Self { kraftlet })
-    }
 }
 
-/// Builds the release binary of kraftlet, and returns its path.
-pub fn build_release_binary() -> Result<PathBuf> {
-    let output = output_within(&mut Command::new(repository().join("images/binary.sh")), BUILD_DEADLINE)?;
-    Ok(output.trim().into())
+/// Returns a copy of kraftlet in the folder of the run, which later builds do not change.
+pub fn copy_binary(profile: BuildProfile, run_folder: &Path) -> Result<PathBuf> {
+    let built = match profile {
+        // By `start_program` in e2e/lib.sh. A call of cargo could wait for the lock of a case that compiles.
+        BuildProfile::Dev => target_folder().join("debug/kraftlet"),
+        BuildProfile::Release => {
+            output_within(&mut Command::new(repository().join("images/binary.sh")), BUILD_DEADLINE)?.trim().into()
+        }
+    };
+
+    let folder = run_folder.join(format!("programs-{profile:?}"));
+    let copy = folder.join("kraftlet");
+    fs::create_dir_all(&folder)?;
+    fs::copy(&built, &copy).with_context(|| format!("cannot copy {}", built.display()))?;
+    Ok(copy)
 }
 
 /// A cargo command in the checkout. It does not change Cargo.lock.
@@ -76,10 +77,4 @@ pub fn maven(folder: &Path) -> Command {
     command.arg(repository().join("images/ssl-engine/pom.xml"));
     command.arg(format!("-Dbuild.folder={}", folder.display()));
     command
-}
-
-fn copy(file: &Path, folder: &Path) -> Result<PathBuf> {
-    let target = folder.join(file.file_name().unwrap_or_default());
-    fs::copy(file, &target).with_context(|| format!("cannot copy {}", file.display()))?;
-    Ok(target)
 }

@@ -27,7 +27,6 @@ const MAX_PEAK_MIB: f64 = 32.0;
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let settings = format!("{LOCAL_CA}{SETTING}");
     let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), &settings)?;
-    cluster.programs.kraftlet = context.testbed.binary(context.testbed.profile)?;
     cluster.init_all()?;
     let node = cluster.node(POD)?;
     let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);

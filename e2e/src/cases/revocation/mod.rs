@@ -60,7 +60,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
 
 /// Only the revocation of a serial number, without the load.
 fn one_client(context: &CaseContext<'_>) -> Result<()> {
-    let test = RevocationTest::start(context, "4.4.0", context.testbed.programs()?.kraftlet.clone())?;
+    let test = RevocationTest::start(context, "4.4.0")?;
     let [thief, innocent] = test.start_kcats()?;
     test.expect_served(&thief)?;
     test.revoke_client(&thief, &innocent)?;
@@ -69,7 +69,7 @@ fn one_client(context: &CaseContext<'_>) -> Result<()> {
 
 /// The manual quotes the times and the memory that it reports with the release binary.
 fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
-    let mut test = RevocationTest::start(context, release, context.testbed.binary(context.testbed.profile)?)?;
+    let mut test = RevocationTest::start(context, release)?;
     let address = test.address(FIRST)?;
     let properties = test.clients.properties("load");
     fs::write(&properties, format!("{}bootstrap.servers={address}\n", fs::read_to_string(&properties)?))?;
@@ -100,9 +100,8 @@ fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
 }
 
 impl<'a> RevocationTest<'a> {
-    fn start(context: &'a CaseContext<'a>, release: &str, kraftlet: PathBuf) -> Result<Self> {
+    fn start(context: &'a CaseContext<'a>, release: &str) -> Result<Self> {
         let mut cluster = small_cluster(context, release, SmallLayout::Combined(3), LOCAL_CA)?;
-        cluster.programs.kraftlet = kraftlet;
         let clients = ClientPki::new(&cluster)?;
         for (name, common_name) in
             [("load", "load"), ("stolen", "shop"), ("innocent", "shop"), ("listed", "listed"), ("late", "late")]
