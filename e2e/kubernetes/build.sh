@@ -74,7 +74,7 @@ build_once() {
     exec 9>"$entry.lock"
     flock 9
     if [[ ! -d "$entry" ]]; then
-        command -v go >/dev/null || die 2 "no Go found; want go 1.26 or newer in PATH"
+        command -v go >/dev/null || die 2 "no Go found; want Go 1.27 or newer in PATH"
         rm -rf "$entry.unfinished"
         mkdir "$entry.unfinished"
         "$3" "$entry.unfinished"
