@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/argoproj/argo-cd/gitops-engine/pkg/sync/common"
-	"github.com/argoproj/argo-cd/gitops-engine/pkg/sync/resource"
-	"github.com/argoproj/argo-cd/gitops-engine/pkg/sync/syncwaves"
-	"github.com/argoproj/argo-cd/gitops-engine/pkg/utils/kube"
+	"github.com/argoproj/argo-cd/gitops-engine/v3/pkg/sync/common"
+	"github.com/argoproj/argo-cd/gitops-engine/v3/pkg/sync/resource"
+	"github.com/argoproj/argo-cd/gitops-engine/v3/pkg/sync/syncwaves"
+	"github.com/argoproj/argo-cd/gitops-engine/v3/pkg/utils/kube"
 	"k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -141,4 +141,9 @@ func (app *application) IsNamespaced(kind schema.GroupKind) (bool, error) {
 // IsExcludedResource implements kube.ResourceFilter. Argo CD does not watch Events either.
 func (*application) IsExcludedResource(_, kind, _ string) bool {
 	return kind == "Event"
+}
+
+// GetLabelSelector implements kube.ResourceFilter. The empty selector matches all objects.
+func (*application) GetLabelSelector(_, _, _ string) string {
+	return ""
 }
