@@ -1,7 +1,7 @@
 // The controllers of Flux and Argo CD. They are in one module, so that they share the compiled packages.
 module gitops
 
-go 1.26.3
+go 1.27.0
 
 tool (
 	github.com/argoproj/argo-cd/v3/cmd
@@ -474,7 +474,7 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// Argo CD takes its engine from its own repository. This is the commit that argo-sync has.
+// Argo CD takes its engine from its own repository.
 replace github.com/argoproj/argo-cd/gitops-engine => github.com/argoproj/argo-cd/gitops-engine v0.0.0-20260914071520-c9c369efcc5b
 
 // As in the go.mod of helm-controller.
