@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::Write;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -17,10 +16,7 @@ use crate::kubernetes::network::{API_IP, NODE_IP};
 use crate::kubernetes::volumes::create_volumes;
 use crate::manual::{first_block, read_page};
 use crate::process::append_to;
-use crate::{repository, wait};
-
-/// Each node takes a changed Secret in its own slot of this period, which depends on the random cluster id.
-const RENEWAL_PERIOD: Duration = Duration::from_secs(600);
+use crate::repository;
 
 const POLICIES: &str = include_str!("../../../../kubernetes/company-policies.yaml");
 
@@ -101,9 +97,11 @@ pub(crate) fn from_strimzi(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.run(&format!("issuer=second{ISSUE_PUBLIC_LEAF}"), "")?;
     let address = kafka.field("pod", "events-1", "{.status.podIP}")?;
     let handshake = format!("openssl s_client -connect {address}:9095 -CAfile root.crt -verify_return_error\n");
-    let claim = "a leaf of another public issuer does not wait for that broker";
-    let renewed = wait::poll(RENEWAL_PERIOD + wait::DEADLINE, claim, || Ok(reader.run(&handshake, "issuer=...second")));
-    kafka.context.verify_that(claim, renewed)
+    kafka.context.eventually("a leaf of another public issuer does not wait for that broker", || {
+        // The order skips the wait for the node's slot, of up to ten minutes, but not the check of the peers.
+        kafka.run_plugin(&["renew", "events-1"])?;
+        reader.run(&handshake, "issuer=...second")
+    })
 }
 
 /// Kafka, webhook and signer run on workers, which enforce NetworkPolicies.
