@@ -8,8 +8,6 @@ use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::output_of;
 
-const ROUNDS: u64 = 5;
-
 pub(super) fn combined(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.install_chart(&[&kafka.values_for_application()])?;
     run(kafka)
@@ -28,7 +26,7 @@ fn run(kafka: &KafkaPods<'_>) -> Result<()> {
     let mut addresses = addresses.collect::<Result<Vec<_>>>()?;
 
     let mut faults = Vec::new();
-    for round in 1..=ROUNDS {
+    for round in 1..=kafka.context.testbed.size(2, 5) {
         faults.extend(rotate(kafka, &addresses)?.iter().map(|fault| format!("rotation {round}: {fault}")));
         // Another pod gets the first request.
         addresses.rotate_left(1);

@@ -55,8 +55,6 @@ pub(super) type RealDelivery<'a, 'b, C> = Delivery<'a, 'b, ServedRepository<C>>;
 /// The tag that the examples name, for the image that they name.
 const RELEASE_TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
-const SYNC_ROUNDS: u32 = 10;
-
 impl<C: Controllers> ServedRepository<C> {
     /// Changes `kafka` to the namespace of the examples. Applies none of them.
     pub(super) fn new(kafka: &mut KafkaPods<'_>, controllers: C) -> Result<Self> {
@@ -160,7 +158,7 @@ pub(super) fn change_charts<C: Controllers>(delivery: &mut RealDelivery<'_, '_, 
     kafka.context.verify("the new template of the Kafka chart is applied", has_config_map(kafka, "kafka", "added")?)?;
 
     let before = applied_objects(kafka)?;
-    for round in 1..=SYNC_ROUNDS {
+    for round in 1..=kafka.context.testbed.size(2, 10) {
         git.controllers.sync_again(kafka, &round.to_string())?;
         let after = applied_objects(kafka)?;
         let changed = Vec::from_iter(after.lines().filter(|line| !before.contains(line)));
