@@ -33,9 +33,8 @@ pub(super) fn of_signer(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
     let renew = || renew_certificate_in(kafka, "kraftlet-ca", &name, &name);
     let delete_and_restart = |pod: &str| {
-        let uid = kafka.uid(pod)?;
-        kafka.kubectl(&["delete", "pod", pod])?;
-        kafka.expect_replaced(pod, &uid)?;
+        kafka.delete_pods(&[pod])?;
+        kafka.expect_healthy()?;
         restart_all(kafka)
     };
     renew()?;
@@ -124,7 +123,7 @@ pub(super) fn of_requests(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 fn replace_pod(kafka: &KafkaPods<'_>, pod: &str) -> Result<()> {
     let before = kafka.presented_leaves()?;
-    kafka.kubectl(&["delete", "pod", pod])?;
+    kafka.delete_pods(&[pod])?;
     let deleted_at = Instant::now();
 
     kafka.expect_automatic_renewals(&before)?;
