@@ -15,7 +15,7 @@ mkdir -p "$1"
 cd "$1"
 # Otherwise Maven ends with escape codes, even in batch mode.
 export MAVEN_OPTS="${MAVEN_OPTS-} -Djansi.noreset=true"
-mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
     "-Dartifact=io.prometheus.jmx:jmx_prometheus_javaagent:$VERSION" "-DoutputDirectory=$PWD" >&2
 mv "jmx_prometheus_javaagent-$VERSION.jar" jmx-agent.jar
 sha256sum --check --quiet <<<"$SHA256  jmx-agent.jar" >&2 || die 2 "the JMX exporter $VERSION has another checksum"
