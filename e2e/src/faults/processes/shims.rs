@@ -20,8 +20,8 @@ pub fn build_shims(cache: &TestCache) -> Result<PathBuf> {
     let class = library.with_file_name(format!("{FULL_HEAP_CLASS}.java"));
     cache.entry(&format!("fault-shims-{}", hash_of(&[&fs::read(&library)?, &fs::read(&class)?])), |folder| {
         let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).arg(folder.join(SLOW_CALLS_LIBRARY));
-        output_of(cc.arg(&library))?;
+        cc.args(["-std=c23", "-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]);
+        output_of(cc.arg(folder.join(SLOW_CALLS_LIBRARY)).arg(&library))?;
         let mut javac = Command::new("javac");
         javac.args(["--release", &OLDEST_JAVA.to_string(), "-Xlint:all,-options", "-Werror", "-d"]);
         output_of(javac.arg(folder).arg(&class)).map(drop)

@@ -15,23 +15,23 @@
 
 static void delay(const char *variable) {
     const char *path = getenv(variable);
-    FILE *file = path == NULL ? NULL : fopen(path, "re");
-    if (file == NULL) {
+    FILE *file = path == nullptr ? nullptr : fopen(path, "re");
+    if (file == nullptr) {
         return;
     }
     int millis = 0;
     if (fscanf(file, "%d", &millis) == 1) {
-        poll(NULL, 0, millis);
+        poll(nullptr, 0, millis);
     }
     fclose(file);
 }
 
 // The run folder is in memory in a pod, so only the files of the disk are slow.
-static int is_on_disk(int descriptor) {
+static bool is_on_disk(int descriptor) {
     char link[32];
-    char path[4096] = {0};
+    char path[4096] = {};
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/disk/") != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/disk/") != nullptr;
 }
 
 static int sync_slowly(long call, int descriptor) {
@@ -51,34 +51,34 @@ int fdatasync(int descriptor) {
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
     delay("DNS_DELAY_FILE");
-    __typeof__(getaddrinfo) *original = dlsym(RTLD_NEXT, "getaddrinfo");
+    typeof(getaddrinfo) *original = dlsym(RTLD_NEXT, "getaddrinfo");
     return original(name, service, hints, result);
 }
 
 // Signal handlers write too, so this allocates nothing.
-static int is_thread_blocked(const char *variable) {
+static bool is_thread_blocked(const char *variable) {
     const char *path = getenv(variable);
-    int file = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    int file = path == nullptr ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) {
-        return 0;
+        return false;
     }
-    char blocked[16] = {0};
-    char name[16] = {0};
+    char blocked[16] = {};
+    char name[16] = {};
     ssize_t length = read(file, blocked, sizeof blocked - 1);
     close(file);
-    return length > 0 && prctl(PR_GET_NAME, name) == 0 && strstr(name, blocked) != NULL;
+    return length > 0 && prctl(PR_GET_NAME, name) == 0 && strstr(name, blocked) != nullptr;
 }
 
 ssize_t write(int descriptor, const void *bytes, size_t count) {
     while (is_thread_blocked("BLOCKED_THREADS_FILE")) {
-        poll(NULL, 0, 100);
+        poll(nullptr, 0, 100);
     }
     return syscall(SYS_write, descriptor, bytes, count);
 }
 
 ssize_t pread64(int descriptor, void *bytes, size_t count, off64_t offset) {
     while (is_thread_blocked("BLOCKED_READERS_FILE")) {
-        poll(NULL, 0, 100);
+        poll(nullptr, 0, 100);
     }
     return syscall(SYS_pread64, descriptor, bytes, count, offset);
 }
