@@ -49,7 +49,7 @@ warn_about_pods() {
     if [[ "$(id -u)" != 0 ]]; then
         log "warning: the cases in pods need root; to include them, run: sudo env \"HOME=\$HOME\" \"PATH=\$PATH\" $0 $*"
     fi
-    has_program micromamba || log "warning: Kubernetes, Helm and Go are installed with micromamba, which is not in PATH"
+    has_program micromamba || log "warning: Kubernetes and Helm are installed with micromamba, which is not in PATH"
 }
 
 # Adds the pinned Rust release to PATH, and installs it with rustup if needed.

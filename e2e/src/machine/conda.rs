@@ -16,9 +16,6 @@ pub struct CondaEnvironment {
     pub packages: &'static [&'static str],
 }
 
-/// The release that the `go.mod` files in `e2e/kubernetes` need.
-pub const GO: CondaEnvironment = CondaEnvironment { name: "go-1.26", packages: &["go-nocgo=1.26"] };
-
 /// The C compiler for macOS. `.github/workflows/release.yaml` installs the same release.
 pub const ZIG: CondaEnvironment = CondaEnvironment { name: "zig-0.15", packages: &["zig=0.15"] };
 

@@ -45,7 +45,8 @@ pub type RunEnvironment = Vec<(&'static str, OsString)>;
 pub const KAFKA: [Prerequisite; 3] =
     [Prerequisite::Java, Prerequisite::Program(apt::MAVEN), Prerequisite::Program(apt::OPENSSL)];
 
-pub const GO: Prerequisite = Prerequisite::Conda(conda::GO);
+/// Debian's package is older than the release that the `go.mod` files in `e2e/kubernetes` need.
+pub const GO: Prerequisite = Prerequisite::Program(SystemProgram { names: &["go"], packages: &[] });
 
 pub const ZIG: Prerequisite = Prerequisite::Conda(conda::ZIG);
 
@@ -138,10 +139,10 @@ pub fn prepare<'a>(cache: &TestCache, cases: impl Iterator<Item = &'a [Prerequis
     run_environment(cache)
 }
 
-/// Makes `java`, `mvn`, `go` and `zig` use the releases that were chosen.
+/// Makes `java`, `mvn` and `zig` use the releases that were chosen.
 fn run_environment(cache: &TestCache) -> Result<RunEnvironment> {
     let mut environment = RunEnvironment::new();
-    let mut folders = Vec::from_iter(conda::GO.find(cache).map(|go| go.join("bin")));
+    let mut folders = Vec::new();
     if let Some(home) = jdk::for_kafka(cache) {
         folders.push(home.join("bin"));
         environment.push(("JAVA_HOME", home.into()));
