@@ -10,6 +10,8 @@ use crate::cache::TestCache;
 use crate::process::{BUILD_DEADLINE, output_within, retried, run_with_log};
 use crate::repository;
 
+const TOOLCHAIN_FILE: &str = "rust-toolchain.toml";
+
 #[derive(Debug)]
 pub struct EarlierRelease {
     /// The files of the commit.
@@ -62,5 +64,10 @@ fn extract(commit: &str, folder: &Path, log: &Path) -> Result<()> {
     let mut bash = Command::new("bash");
     bash.args(["-o", "pipefail", "-c", "git archive \"$0\" | tar -x --touch -C \"$1\"", commit]).arg(folder);
     let extracted = run_with_log(bash.current_dir(repository()), log);
-    extracted.with_context(|| format!("cannot read the commit {commit}; in a shallow clone, run git fetch --unshallow"))
+    extracted
+        .with_context(|| format!("cannot read the commit {commit}; in a shallow clone, run git fetch --unshallow"))?;
+
+    // The machine may lack the Rust of that release.
+    fs::copy(repository().join(TOOLCHAIN_FILE), folder.join(TOOLCHAIN_FILE))?;
+    Ok(())
 }
