@@ -92,8 +92,8 @@ print_missing_prerequisites() {
 
     has_program gcc || print_missing gcc "install gcc"
     has_program mvn || print_missing mvn "install Maven, which fetches the JMX exporter"
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' 2>/dev/null \
-        || print_missing python3 "install Python 3.9 or newer"
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null \
+        || print_missing python3 "install Python 3.15 or newer"
 
     if [[ "${3-}" == --push ]] && ! has_program crane; then
         print_missing crane "install it; it is part of go-containerregistry"

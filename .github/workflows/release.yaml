@@ -40,6 +40,7 @@ jobs:
         with:
           go-version-file: e2e/kubernetes/module/go.mod
           cache: false
+      - uses: actions/setup-python@v7.0.0
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -55,6 +55,13 @@ jobs:
           # The case of the upgrade builds the last release from its commit.
           fetch-depth: 0
       - run: rustup toolchain install
+      - uses: actions/setup-go@v7.0.0
+        with:
+          go-version-file: e2e/kubernetes/module/go.mod
+          cache: false
+      - uses: actions/setup-python@v7.0.0
+      - name: Select a compiler for C23
+        run: sudo update-alternatives --install /usr/bin/cc cc /usr/bin/gcc-14 100
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
