@@ -4,8 +4,8 @@
 # The last stage equals images/Dockerfile, which packs a binary that is built already.
 
 # On arm64, the cross compiler of Debian 12 cannot link a static program for amd64: its libm.a names a wrong folder.
-ARG RUST_IMAGE=docker.io/library/rust:1.95.0-trixie
-ARG MAVEN_IMAGE=docker.io/library/maven:3.9-eclipse-temurin-21
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1-trixie
+ARG MAVEN_IMAGE=docker.io/library/maven:3.10-eclipse-temurin-25
 
 # Docker without buildx sets neither BUILDPLATFORM nor TARGETARCH. The defaults select the processor of the machine.
 FROM --platform=${BUILDPLATFORM:-linux} $MAVEN_IMAGE AS exporter

@@ -57,7 +57,7 @@ impl JavaProperties {
     fn text(&mut self) -> String {
         let mut bytes = vec![0; usize::try_from(self.number()).unwrap()];
         self.responses.read_exact(&mut bytes).unwrap();
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]])).collect();
+        let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(u16::from_be_bytes).collect();
         String::from_utf16_lossy(&units)
     }
 }

@@ -9,6 +9,7 @@ use std::ops::{Add, Sub};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, SystemTimeError};
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// A time of the steady clock: the wall clock at its first reading, plus the monotonic time since.
@@ -29,6 +30,10 @@ static START: LazyLock<(SystemTime, Instant)> = LazyLock::new(|| (SystemTime::no
 pub fn steady_now() -> SteadyTime {
     let (started_at, monotonic_start) = *START;
     SteadyTime(started_at + monotonic_start.elapsed())
+}
+
+pub fn system_time(at: Timestamp) -> SystemTime {
+    SystemTime::try_from(at).expect("the 64-bit seconds of Unix hold each timestamp")
 }
 
 /// These behave as those of `SystemTime`.

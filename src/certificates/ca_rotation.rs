@@ -263,7 +263,7 @@ impl CaRotationPeer {
     /// The leaves that the peer reports and presents; `None` if either is unknown.
     fn leaves(&self) -> Option<impl Iterator<Item = &AnchorFingerprints>> {
         let reported = self.report.as_ref().map(|report| &report.leaves).filter(|leaves| !leaves.is_empty())?;
-        Some(reported.iter().chain(&self.presented_leaves)).filter(|_| !self.presented_leaves.is_empty())
+        (!self.presented_leaves.is_empty()).then(|| reported.iter().chain(&self.presented_leaves))
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 
 use crate::base::reporting::{quoted, rfc3339};
+use crate::base::system_time;
 use crate::kubernetes::PodName;
 
 /// `events-0@2027-01-05T14:00:00Z`. The name of a pod alone is valid, and accepts nothing.
@@ -40,7 +41,7 @@ impl FromStr for AcceptedLoss {
         let pod = pod.parse::<PodName>().map_err(|error| error.to_string())?;
         let invalid = |_| format!("{} has no valid time; want one as in {pod}@2027-01-05T14:00:00Z", quoted(text));
         let written_at = time.map(str::parse::<Timestamp>).transpose().map_err(invalid)?;
-        Ok(Self { pod: pod.to_string(), written_at: written_at.map(SystemTime::from) })
+        Ok(Self { pod: pod.to_string(), written_at: written_at.map(system_time) })
     }
 }
 
@@ -50,7 +51,7 @@ mod tests {
 
     #[test]
     fn entry_holds_for_a_day_from_its_time() {
-        let now = "2027-01-05T14:00:00Z".parse::<Timestamp>().unwrap().into();
+        let now = system_time("2027-01-05T14:00:00Z".parse().unwrap());
         for (text, want) in [
             ("events-0@2027-01-05T14:00:00Z", Some(true)),
             ("events-0@2027-01-05T15:30+01:00", Some(true)),

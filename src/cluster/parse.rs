@@ -27,7 +27,7 @@ pub fn parse_settings(file: &str, bytes: &[u8]) -> Result<Cluster, SettingsError
     }
     // A tree that matches the schema is expected to deserialize. If it does not, serde's message is reported. The
     // limits of the tree also apply here, because the text has the same values and serde-saphyr's own limits (`Budget`: depth
-    // 64, 250,000 nodes) are higher.
+    // 64, a million nodes) are higher.
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
     let settings: ClusterSettings = serde_saphyr::from_str_with_options(&migrated, options).map_err(|error| {
         let position = error.location().map_or(TextPosition::START, |at| {

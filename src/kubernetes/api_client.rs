@@ -39,9 +39,9 @@ use tokio::time::{sleep, timeout};
 use tower::BoxError;
 use zeroize::Zeroizing;
 
-use crate::base::disk;
 use crate::base::disk::SymlinkHandling;
 use crate::base::network::ByteStream;
+use crate::base::{disk, system_time};
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::kubectl_forwards::KubectlForwards;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
@@ -266,7 +266,7 @@ impl ApiClient {
     pub async fn server_time(&self) -> ApiResult<SystemTime> {
         let review: Value = self.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await?;
         let time = review.pointer("/metadata/creationTimestamp").and_then(Value::as_str);
-        Ok(time.and_then(|time| time.parse::<Timestamp>().ok()).map_or_else(SystemTime::now, SystemTime::from))
+        Ok(time.and_then(|time| time.parse::<Timestamp>().ok()).map_or_else(SystemTime::now, system_time))
     }
 
     /// Watches the selected objects from the resource version `since` on.

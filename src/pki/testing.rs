@@ -98,7 +98,7 @@ impl TestCertificate {
     }
 
     pub(crate) fn sign(&self, params: CertificateParams) -> Self {
-        self.sign_key(params, KeyPair::generate().unwrap())
+        self.sign_key(params, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
     }
 
     pub(crate) fn sign_key(&self, params: CertificateParams, key_pair: KeyPair) -> Self {

@@ -434,7 +434,7 @@ fn any_config() -> impl Strategy<Value = NodeConfig> {
             quorum: if is_static { QuorumKind::Static } else { QuorumKind::Dynamic },
             formed,
             fetch_timeout: Duration::from_millis(ms),
-            no_op_interval: Some(NO_OP_INTERVAL).filter(|_| ms % 2 == 0),
+            no_op_interval: (ms % 2 == 0).then_some(NO_OP_INTERVAL),
             controllers,
             ..node_config(id)
         },

@@ -186,8 +186,8 @@ mod tests {
                 replica_id: node(id),
                 directory_id: None,
                 log_end_offset: Some(end).filter(|end| *end >= 0),
-                last_fetch_timestamp_ms: Some(1_000_000 - fetched).filter(|_| fetched >= 0),
-                last_caught_up_timestamp_ms: Some(1_000_000 - caught_up).filter(|_| caught_up >= 0),
+                last_fetch_timestamp_ms: (fetched >= 0).then_some(1_000_000 - fetched),
+                last_caught_up_timestamp_ms: (caught_up >= 0).then_some(1_000_000 - caught_up),
             })
             .collect();
         let report = LeaderReport::of(&info, &node_config(1)).unwrap();

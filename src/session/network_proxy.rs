@@ -16,7 +16,8 @@ pub(crate) fn uses_proxy_variable(server: &str, variable: impl Fn(&str) -> Optio
         let upper_case = variable(name).filter(|value| !value.is_empty());
         upper_case.or_else(|| variable(&name.to_lowercase())).unwrap_or_default()
     });
-    exceptions != "*" && Matcher::builder().http(http).https(https).no(exceptions).build().intercept(&server).is_some()
+    exceptions != "*"
+        && Matcher::builder().http(http).https(https).no(exceptions).build_lossy().intercept(&server).is_some()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::base::reporting::HealthCondition;
-use crate::base::{Reason, error_chain};
+use crate::base::{Reason, error_chain, system_time};
 use crate::certificates::{CaLocation, first_ca_expiry};
 use crate::clients::{PresentedCertificate, SerialNumber};
 use crate::program::whole_time;
@@ -137,5 +137,5 @@ pub(crate) fn set_aside_condition(owner: &CaOwner, former: &[FormerCa]) -> Optio
         latest.restore_command(owner)
     );
     let since = latest.set_aside_at().unwrap_or_default();
-    Some(HealthCondition::without_deadline(Reason::CaSetAside, &message, since.into()))
+    Some(HealthCondition::without_deadline(Reason::CaSetAside, &message, system_time(since)))
 }

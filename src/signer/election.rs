@@ -70,7 +70,7 @@ impl LeaseElection {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
+    use k8s_openapi::jiff::Timestamp;
 
     use super::*;
 

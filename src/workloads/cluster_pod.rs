@@ -206,6 +206,7 @@ mod tests {
     use serde_json::{Value as Json, json};
 
     use super::*;
+    use crate::base::system_time;
     use crate::workloads::testing::{pod, ready};
 
     fn of(cluster: &str, name: &str) -> ClusterPod {
@@ -282,7 +283,7 @@ mod tests {
         crashed["containerStatuses"][0]["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
         check(crashed, Ok(9740), Some("container kafka is waiting (CrashLoopBackOff)"));
         let mut leaving = pod("events-0", ready());
-        leaving.metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".parse::<jiff::Timestamp>().unwrap().into());
+        leaving.metadata.deletion_timestamp = Some(system_time("2026-11-23T18:08:54Z".parse().unwrap()));
         assert_eq!(leaving.not_ready_reason().as_deref(), Some("it is being deleted"));
         let bare: ClusterPod = serde_json::from_value(json!({"metadata": {"name": "x-0"}})).unwrap();
         assert_eq!(bare.read_port(), Err("the pod has no container kraftlet; kraftlet was not injected".to_owned()));

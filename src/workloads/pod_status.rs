@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::PodIP;
 use serde::Deserialize;
 
 use crate::base::reporting::BoundedText;
+use crate::base::system_time;
 use crate::kubernetes::{ContainerExit, ExitSequel};
 use crate::workloads::bounded;
 
@@ -135,7 +136,7 @@ impl PodStatus {
             exit_code: ended.exit_code,
             runtime_reason: ended.reason.clone(),
             message: ended.message.clone(),
-            ended_at: ended.finished_at.as_ref().and_then(|time| time.parse::<Timestamp>().ok()).map(Into::into),
+            ended_at: ended.finished_at.as_ref().and_then(|time| time.parse::<Timestamp>().ok()).map(system_time),
             restart_count: status.restart_count,
             sequel,
         })

@@ -13,6 +13,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 
+use kraftlet::base::system_time;
 use kraftlet::kafka::{
     BOOTSTRAP_CHECKPOINT, FIRST_SNAPSHOT, InitialVoter, KafkaVersion, METADATA_PARTITION, MetaProperties,
     MetadataRecord, MetadataVersion, NodeId, ScramCredential, Uuid, decode_checkpoint, encode_bootstrap_checkpoint,
@@ -206,7 +207,7 @@ fn date_in(bytes: &[u8]) -> SystemTime {
     let text = std::str::from_utf8(bytes).unwrap();
     let date = text.lines().nth(1).unwrap().strip_prefix('#').unwrap();
     let date = DateTime::strptime("%a %b %d %H:%M:%S UTC %Y", date).unwrap();
-    date.to_zoned(TimeZone::UTC).unwrap().timestamp().into()
+    system_time(date.to_zoned_datetime(TimeZone::UTC).unwrap().timestamp())
 }
 
 /// Copies the times of the golden checkpoint into `encoded` and updates the checksums.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use kraftlet::base::HasReason;
+use kraftlet::base::{HasReason, system_time};
 use kraftlet::certificates::BundleSource;
 use kraftlet::pki;
 use kraftlet::pki::{ExtendedKeyUsage, KeyAlgorithm, generate_key};
@@ -381,7 +381,7 @@ fn approved_requests_of_clients_are_signed() {
     let until: jiff::Timestamp =
         secret["metadata"]["annotations"]["kraftlet.dev/leaves-until"].as_str().unwrap().parse().unwrap();
     assert!(
-        (leaf.not_after()..leaf.not_after() + 2 * day).contains(&SystemTime::from(until)),
+        (leaf.not_after()..leaf.not_after() + 2 * day).contains(&system_time(until)),
         "the CA is trusted until {until}"
     );
     assert_eq!(status("a-pending"), json!({"conditions": []}));

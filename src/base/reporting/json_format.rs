@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::NamedEnum;
 use crate::base::reporting::text::{BoundedText, ReasonText, rfc3339};
+use crate::base::{NamedEnum, system_time};
 
 /// A type that is written in JSON as a value of another type.
 pub trait JsonFormat: Sized {
@@ -65,7 +65,7 @@ impl JsonFormat for SystemTime {
     }
 
     fn from_json(json: String) -> Result<Self, String> {
-        json.parse::<Timestamp>().map(Self::from).map_err(|error| error.to_string())
+        json.parse::<Timestamp>().map(system_time).map_err(|error| error.to_string())
     }
 }
 

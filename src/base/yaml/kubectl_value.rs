@@ -48,10 +48,10 @@ pub(crate) fn read(text: &str, lines_before: usize, copy_budget: &mut usize) -> 
         result: KubectlValue::default(),
     };
     let value = match reader.next()? {
-        Event::StreamEnd => return Ok(reader.result),
+        Event::StreamEnd { .. } => return Ok(reader.result),
         event => reader.value(event, 0)?,
     };
-    if !matches!(reader.next(), Ok(Event::StreamEnd)) {
+    if !matches!(reader.next(), Ok(Event::StreamEnd { .. })) {
         let line = reader.position.line;
         reader.warn(format!("line {line}: kubectl ignores the text from here to the next `---`; want `---` before it"));
     }
@@ -77,10 +77,10 @@ impl<'a> ValueReader<'a> {
         }
         let anchor = event.anchor_id();
         let value = match event {
-            Event::Scalar(text, style, _, tag) => self.scalar(&text, style, tag.as_deref()),
-            Event::SequenceStart(..) => self.sequence(depth)?,
-            Event::MappingStart(..) => self.mapping(depth)?,
-            Event::Alias(anchor) => {
+            Event::Scalar { value: text, style, tag, .. } => self.scalar(&text, style, tag.as_deref()),
+            Event::SequenceStart { .. } => self.sequence(depth)?,
+            Event::MappingStart { .. } => self.mapping(depth)?,
+            Event::Alias { anchor_id: anchor, .. } => {
                 let Some(value) = self.anchors.get(&anchor) else {
                     return Err(self.syntax_error("an alias is inside its own anchor"));
                 };
@@ -97,21 +97,21 @@ impl<'a> ValueReader<'a> {
     }
 
     fn scalar(&mut self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
-        if style == ScalarStyle::Literal {
+        if let ScalarStyle::Literal { .. } = style {
             // The position of the event is that of the first line that is not empty.
             let empty_lines = text.len() - text.trim_start_matches('\n').len();
             let start = TextPosition::new(self.position.line.saturating_sub(empty_lines), self.position.column);
             self.result.literal_blocks.entry(text.to_owned()).or_insert(start);
         }
         let name = tag.map(|tag| tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default());
-        scalar::resolve(text, style == ScalarStyle::Plain, name.as_deref())
+        scalar::resolve(text, matches!(style, ScalarStyle::Plain { .. }), name.as_deref())
     }
 
     fn sequence(&mut self, depth: usize) -> Result<Value, ManifestError> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
-                Event::SequenceEnd => return Ok(Value::Array(items)),
+                Event::SequenceEnd { .. } => return Ok(Value::Array(items)),
                 event => items.push(self.value(event, depth + 1)?),
             }
         }
@@ -122,11 +122,11 @@ impl<'a> ValueReader<'a> {
         let mut written_keys = BTreeSet::new();
         loop {
             let event = self.next()?;
-            if let Event::MappingEnd = event {
+            if let Event::MappingEnd { .. } = event {
                 return Ok(Value::Object(entries));
             }
             let line = self.position.line;
-            let is_merge = event.scalar() == Some(("<<", ScalarStyle::Plain));
+            let is_merge = matches!(event.scalar(), Some(("<<", ScalarStyle::Plain { .. })));
             let key = match self.value(event, depth + 1)? {
                 Value::String(key) => key,
                 key @ (Value::Bool(_) | Value::Number(_)) => key.to_string(),
@@ -166,7 +166,7 @@ impl<'a> ValueReader<'a> {
             let marker = result.as_ref().map_or_else(|error| *error.marker(), |(_, span)| span.start);
             self.position = TextPosition::new(self.lines_before + marker.line(), marker.col() + 1);
             match result {
-                Ok((Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd, _)) => {}
+                Ok((Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. }, _)) => {}
                 Ok((event, _)) => return Ok(event),
                 Err(error) if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) => {
                     return Err(ManifestError::TooDeep { line: self.position.line });
@@ -174,7 +174,7 @@ impl<'a> ValueReader<'a> {
                 Err(error) => return Err(self.syntax_error(error.info())),
             }
         }
-        Ok(Event::StreamEnd)
+        Ok(Event::stream_end())
     }
 
     fn warn(&mut self, warning: String) {

@@ -105,8 +105,8 @@ pub fn parse_within(text: &str, limits: YamlLimits) -> Result<Option<YamlNode>, 
     loop {
         let (event, bytes) = reader.next()?;
         match event {
-            Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
-            Event::StreamEnd => return Ok(root),
+            Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
+            Event::StreamEnd { .. } => return Ok(root),
             _ if root.is_some() => return Err(reader.error("a second YAML document begins here; want one")),
             event => root = Some(reader.node(event, bytes, 0)?),
         }
@@ -119,7 +119,7 @@ pub fn parse_layout(text: &str) -> Option<YamlNode> {
     let mut reader = YamlReader { is_layout: true, ..YamlReader::new(text, manifest_parser(text), limits) };
     loop {
         match reader.next().ok()? {
-            (Event::StreamStart | Event::DocumentStart(..), _) => {}
+            (Event::StreamStart { .. } | Event::DocumentStart { .. }, _) => {}
             (event, bytes) => return reader.node(event, bytes, 0).ok(),
         }
     }
@@ -189,7 +189,8 @@ impl<'a> YamlReader<'a> {
         }
         let is_flow = matches!(
             event,
-            Event::SequenceStart(StructureStyle::Flow, ..) | Event::MappingStart(StructureStyle::Flow, ..)
+            Event::SequenceStart { style: StructureStyle::Flow, .. }
+                | Event::MappingStart { style: StructureStyle::Flow, .. }
         );
         if !self.is_layout && (event.anchor_id().is_some() || event.is_alias()) {
             return Err(self.error("anchors and aliases are not supported; write the value out"));
@@ -198,20 +199,20 @@ impl<'a> YamlReader<'a> {
             return Err(self.error("tags are not supported"));
         }
         let kind = match event {
-            Event::Scalar(text, ..) if text.len() > scalar_bytes => {
+            Event::Scalar { value: text, .. } if text.len() > scalar_bytes => {
                 return Err(self.error(format!("a value of {} bytes; want at most {scalar_bytes}", text.len())));
             }
-            Event::Scalar(text, style, ..) => {
-                if matches!(style, ScalarStyle::Literal | ScalarStyle::Folded) {
+            Event::Scalar { value: text, style, .. } => {
+                if matches!(style, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. }) {
                     // The range also contains the indentation of the next line, which is not part of the text.
                     let text = self.text.get(bytes.clone()).unwrap_or_default();
                     bytes.end = bytes.start + text.trim_end_matches(' ').len();
                 }
-                YamlValue::Scalar { text: text.into_owned(), plain: style == ScalarStyle::Plain }
+                YamlValue::Scalar { text: text.into_owned(), plain: matches!(style, ScalarStyle::Plain { .. }) }
             }
-            Event::SequenceStart(..) => self.sequence(is_flow, &mut bytes.end, depth)?,
-            Event::MappingStart(..) => self.mapping(is_flow, &mut bytes.end, depth)?,
-            Event::Alias(_) => YamlValue::Scalar { text: String::new(), plain: true },
+            Event::SequenceStart { .. } => self.sequence(is_flow, &mut bytes.end, depth)?,
+            Event::MappingStart { .. } => self.mapping(is_flow, &mut bytes.end, depth)?,
+            Event::Alias { .. } => YamlValue::Scalar { text: String::new(), plain: true },
             _ => return Err(self.error("not YAML: a value is missing")),
         };
         Ok(YamlNode { position, bytes, is_flow, kind })
@@ -222,7 +223,7 @@ impl<'a> YamlReader<'a> {
         let mut items: Vec<YamlNode> = Vec::new();
         loop {
             let (event, bytes) = self.next()?;
-            if let Event::SequenceEnd = event {
+            if let Event::SequenceEnd { .. } = event {
                 *end = if is_flow { bytes.end } else { items.last().map_or(*end, |node| node.bytes.end) };
                 return Ok(YamlValue::Sequence(items));
             }
@@ -234,7 +235,7 @@ impl<'a> YamlReader<'a> {
         let mut entries: Vec<YamlEntry> = Vec::new();
         loop {
             let (event, bytes) = self.next()?;
-            if let Event::MappingEnd = event {
+            if let Event::MappingEnd { .. } = event {
                 *end = if is_flow { bytes.end } else { entries.last().map_or(*end, |one| one.value.bytes.end) };
                 return Ok(YamlValue::Mapping(entries));
             }
@@ -272,12 +273,14 @@ impl<'a> YamlReader<'a> {
                     self.position = TextPosition::new(error.marker().line(), error.marker().col() + 1);
                     return Err(self.error(format!("not YAML: {}", error.info())));
                 }
-                None => return Ok((Event::StreamEnd, 0..0)),
+                None => return Ok((Event::stream_end(), 0..0)),
             };
             self.position = TextPosition::new(span.start.line(), span.start.col() + 1);
-            let is_comment = matches!(event, Event::Comment(..));
+            let is_comment = matches!(event, Event::Comment { .. });
             // Comments take time to parse, too.
-            if is_comment || matches!(event, Event::Scalar(..) | Event::SequenceStart(..) | Event::MappingStart(..)) {
+            if is_comment
+                || matches!(event, Event::Scalar { .. } | Event::SequenceStart { .. } | Event::MappingStart { .. })
+            {
                 self.value_count += 1;
             }
             if self.value_count > self.limits.values {

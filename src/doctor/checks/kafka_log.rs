@@ -7,8 +7,8 @@ use std::time::SystemTime;
 
 use jiff::Timestamp;
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Reason, system_time};
 use crate::diagnosis::without_secrets;
 
 /// The error with which Kafka has ended. Its texts have no passwords.
@@ -172,7 +172,7 @@ pub(super) fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
 pub(super) fn split_timestamp(line: &str) -> (Option<SystemTime>, &str) {
     let (first_word, rest) = line.split_once(' ').unwrap_or_default();
     match first_word.parse::<Timestamp>() {
-        Ok(timestamp) => (Some(timestamp.into()), rest),
+        Ok(timestamp) => (Some(system_time(timestamp)), rest),
         Err(_) => (None, line),
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::base::Reason;
+use crate::base::{Reason, system_time};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::{ApiResult, MachineObject};
 use crate::workloads::ClusterPod;
@@ -22,7 +22,7 @@ const REMEDY: &str =
 /// `machine` is the `Node` of the pod; `None` if it does not exist.
 pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: SystemTime) -> Option<DoctorFinding> {
     let object = CheckedObject::of_pod(DoctorArea::Machine, pod.name(), format_args!("machine {}", pod.machine()));
-    let deadline = pod.deletion_deadline().filter(|deadline| SystemTime::from(*deadline) + CLEANUP_DURATION < now);
+    let deadline = pod.deletion_deadline().filter(|deadline| system_time(*deadline) + CLEANUP_DURATION < now);
     let overdue = deadline.map(|deadline| format!("the pod should have ended at {deadline}, and is still Terminating"));
     let fault = match machine {
         Ok(Some(machine)) => MachineObject::deserialize(machine).unwrap_or_default().not_ready_cause(),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use crate::base::Reason;
 use crate::base::reporting::BoundedText;
+use crate::base::{Reason, system_time};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::containers;
 use crate::doctor::checks::containers::ContainerFault;
@@ -43,7 +43,7 @@ pub fn check_pods(
 
 /// Whether a pod was created so recently that it may still be starting.
 pub(crate) fn is_new(pod: &ClusterPod, now: SystemTime) -> bool {
-    pod.created_at().is_some_and(|created| now < SystemTime::from(created) + START_DURATION)
+    pod.created_at().is_some_and(|created| now < system_time(created) + START_DURATION)
 }
 
 /// Whether the agent of a pod does not respond, or a peer does not reach its Kafka.
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn new_pod_may_still_be_starting() {
         let mut pod = pending_pod("events-0");
-        pod.metadata.creation_timestamp = Some("2027-01-15T08:00:00Z".parse::<jiff::Timestamp>().unwrap().into());
+        pod.metadata.creation_timestamp = Some(system_time("2027-01-15T08:00:00Z".parse().unwrap()));
         assert_eq!([299, 300].map(|age| not_ready(&pod, &[], &[], at(age)).unwrap().evidence.len()), [1, 0]);
     }
 

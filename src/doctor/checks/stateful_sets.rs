@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{HasReason, Reason, error_chain};
+use crate::base::{HasReason, Reason, error_chain, system_time};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::doctor::checks::changed_node::DownNode;
 use crate::doctor::checks::events::quote_newest;
@@ -79,7 +79,7 @@ pub(crate) fn blocked_update(
     let [pod] = not_ready.as_slice() else { return None };
     let name = pod.name();
     let stays_down = down.iter().any(|node| node.finding.pod() == Some(name))
-        || pod.not_ready_since().is_some_and(|since| SystemTime::from(since) + RETURN_DURATION < now);
+        || pod.not_ready_since().is_some_and(|since| system_time(since) + RETURN_DURATION < now);
     // A deletion would begin a log recovery again, and does not end on a machine that is down.
     let needs_time = |finding: &DoctorFinding| {
         let is_on_dead_machine = finding.area == DoctorArea::Machine;

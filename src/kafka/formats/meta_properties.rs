@@ -68,7 +68,7 @@ impl MetaProperties {
     /// its hash table (here that of JDK 17). No reader depends on the order, but equal inputs must give equal bytes.
     pub fn encode(&self, written_at: SystemTime) -> Vec<u8> {
         // A time out of range (before the year -9999) becomes 1970: the line is only a comment.
-        let written_at = Timestamp::try_from(written_at).unwrap_or_default().to_zoned(TimeZone::UTC);
+        let written_at = Timestamp::try_from(written_at).unwrap_or_default().to_zoned_datetime(TimeZone::UTC);
         let date = written_at.strftime("%a %b %d %H:%M:%S UTC %Y");
         let directory_id = self.directory_id.map(|id| format!("directory.id={id}\n")).unwrap_or_default();
         let (node_id, cluster_id) = (self.node_id, java_escaped(&self.cluster_id));

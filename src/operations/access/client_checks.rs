@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::base::Reason;
 use crate::base::reporting::{BoundedText, rfc3339};
+use crate::base::{Reason, system_time};
 use crate::clients::{
     ClusterClients, FailedHandshakes, FailureCause, PresentedCertificate, SerialNumber, expiring_clients,
 };
@@ -69,7 +69,7 @@ fn describe_expiring(certificate: &PresentedCertificate, applications: &[Cluster
 /// Whether `pod` is an application that has waited too long for its first certificate. `settings` is the name of the
 /// cluster's ConfigMap in `namespace`.
 pub(super) fn is_waiting_application(pod: &ClusterPod, namespace: &str, settings: &str, now: SystemTime) -> bool {
-    let is_late = pod.created_at().is_some_and(|created| SystemTime::from(created) + MAX_INIT_DURATION < now);
+    let is_late = pod.created_at().is_some_and(|created| system_time(created) + MAX_INIT_DURATION < now);
     uses_settings(pod, namespace, settings) && is_late && pod.is_running(CLIENT_INIT_CONTAINER)
 }
 

@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 
-use crate::base::error_chain;
 use crate::base::reporting::pluralize;
+use crate::base::{error_chain, system_time};
 use crate::clients::ObservedClient;
 use crate::cluster::Cluster;
 use crate::diagnosis::DoctorReport;
@@ -96,7 +96,7 @@ pub(crate) fn check_restore(
 
     // The signer sees only that the namespace is another one. `init` formats a disk seconds after its first request.
     let mut formatted = snapshots.iter().filter_map(|snapshot| snapshot.formatted_as_new_at);
-    if !formatted.any(|at| at + CLOCK_TOLERANCE > SystemTime::from(restored_at)) {
+    if !formatted.any(|at| at + CLOCK_TOLERANCE > system_time(restored_at)) {
         report.all.extend(client_checks::recent_restore(restored_at, Timestamp::now()));
     }
 }

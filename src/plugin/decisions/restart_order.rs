@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::base::reporting::{BoundedText, HealthCondition};
-use crate::base::{HasReason, error_chain};
+use crate::base::{HasReason, error_chain, system_time};
 use crate::health;
 use crate::health::{AgentMode, LASTING_START_REFUSALS, Snapshot};
 use crate::kubernetes::{ApiError, INIT_CONTAINER, list, text};
@@ -93,7 +93,7 @@ pub(crate) fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: 
     let Some(changed_at) = changed_at.filter(|at| pod.created_at().is_some_and(|created| created < *at)) else {
         return Ok(());
     };
-    if now < SystemTime::from(changed_at) + MAX_SETTINGS_DELAY {
+    if now < system_time(changed_at) + MAX_SETTINGS_DELAY {
         let name = pod.name();
         return Err(format!("the settings were changed at {changed_at}, and need up to two minutes to reach {name}"));
     }
@@ -358,7 +358,7 @@ mod tests {
         let all = ["events-0", "events-1", "events-2"].map(|name| pod(name, ready()));
         let mut pods = all.to_vec();
         assert_eq!(check_other_pods(&all[..1], &all, &pods), Ok(()));
-        pods[1].metadata.deletion_timestamp = Some("2026-11-23T18:08:54Z".parse::<jiff::Timestamp>().unwrap().into());
+        pods[1].metadata.deletion_timestamp = Some(system_time("2026-11-23T18:08:54Z".parse().unwrap()));
         let want = "pod events-1 is not ready: it is being deleted";
         assert_eq!(check_other_pods(&all[..1], &all, &pods), Err(want.to_owned()));
         // The state of the stopping pods does not count.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use crate::base::SteadyTime;
+use crate::base::{SteadyTime, system_time};
 use crate::workloads::Pod;
 
 /// The events that were used last. When `recent` is full, it replaces `older`.
@@ -39,7 +39,7 @@ impl PodTimes {
         Self {
             created_at: pod.metadata.creation_timestamp.map(&mut convert),
             grace_period_ends_at,
-            ready_since: pod.ready_since().map(|since| convert(since.into())),
+            ready_since: pod.ready_since().map(|since| convert(system_time(since))),
         }
     }
 }

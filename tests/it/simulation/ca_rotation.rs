@@ -541,8 +541,8 @@ fn ca_rotation_waits_for_an_unreachable_peer_by_name() {
         let last = world.nodes.len() - 1;
         world.toggle_kafka(last);
         world.kill_agent(last);
-        for node in 0..last {
-            world.nodes[node].source = SimulatedCa::New;
+        for node in &mut world.nodes[..last] {
+            node.source = SimulatedCa::New;
         }
         for _ in 0..500 {
             let node = world.random_node();

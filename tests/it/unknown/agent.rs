@@ -112,7 +112,7 @@ pub(super) fn started(gap: Option<Gap>) -> Verdict {
     let response = OwnListenerObservation { at: observed_at(gap, now), state };
     let mut tracker = StartupTracker::default();
     tracker.record(log_dirs(), None, now - Duration::from_secs(1));
-    tracker.record(log_dirs(), Some(response).filter(|_| gap != Some(Gap::Missing)), now);
+    tracker.record(log_dirs(), (gap != Some(Gap::Missing)).then_some(response), now);
     verdict_of(&health::startupz(&Snapshot { startup: tracker.progress(), ..healthy_snapshot("demo-0") }))
 }
 

@@ -131,7 +131,7 @@ fn run_demo(arguments: &DemoArguments, run_folder: &Path) -> Result<()> {
     let summary = loaded.stop_workload_allowing_interruptions(&context)?;
     println!("The clients have sent {} records, and have received each one once and in order.", summary.count("sent")?);
     println!("They have tried {} new connections, and no TLS handshake was refused.", summary.count("probes")?);
-    let seconds = (Timestamp::now() - started_at).get_seconds();
+    let seconds = (Timestamp::now() - started_at).as_secs();
     println!("done in {seconds} s: no request failed, no record was lost or duplicated");
     Ok(())
 }

@@ -11,6 +11,7 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use kraftlet::pki::crypto_provider;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -36,7 +37,8 @@ impl TokenIssuer {
         pki.leaf("ca", "issuer", "issuer", "IP:127.0.0.1", TWENTY_DAYS)?;
         let chain = vec![CertificateDer::from_pem_file(pki.certificate("issuer"))?];
         let key = PrivateKeyDer::from_pem_file(pki.key("issuer"))?;
-        let tls = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?);
+        let builder = ServerConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions()?;
+        let tls = Arc::new(builder.with_no_client_auth().with_single_cert(chain, key)?);
 
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let issuer = Arc::new(Self::with_new_key(format!("https://{}", listener.local_addr()?))?);

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use kraftlet::pki::crypto_provider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -26,7 +27,8 @@ impl SaslConnection {
     pub(crate) fn open(node: &TestNode, port: u16) -> Result<Self> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(node.store_folder().join("truststore.pem"))?)?;
-        let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let builder = ClientConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions()?;
+        let config = builder.with_root_certificates(roots).with_no_client_auth();
 
         let stream = TcpStream::connect((node.host()?, port))?;
         stream.set_read_timeout(Some(wait::DEADLINE))?;

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, Severity};
+use crate::base::{Reason, Severity, system_time};
 use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation, list, text};
 use crate::operations::access::application_pods;
 use crate::operations::access::selection::ApplicationTarget;
@@ -32,7 +32,7 @@ pub(crate) async fn observe(
         leaf: None,
         serials: Vec::new(),
         addresses: Vec::new(),
-        created_at: created_at.map_or_else(SystemTime::now, SystemTime::from),
+        created_at: created_at.map_or_else(SystemTime::now, system_time),
     };
     match own_addresses(&pod) {
         Ok(addresses) => target.addresses = addresses,
