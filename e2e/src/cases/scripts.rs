@@ -15,8 +15,8 @@ use crate::testbed::programs::cargo;
 /// at the same time.
 const KUBERNETES_BUILD_WEIGHT: u32 = 4;
 
-/// The JMX exporter has 3 MB of these.
-const MAX_IMAGE_BYTES: u64 = 37_000_000;
+/// The JMX exporter has 3 MB of these, and the names of the functions for a backtrace 15 MB.
+const MAX_IMAGE_BYTES: u64 = 45_000_000;
 
 /// Builds that other cases need. They run first.
 pub(crate) fn build_cases() -> Vec<TestCase> {
