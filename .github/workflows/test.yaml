@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v7.0.1
       # Without a name, rustup installs the release and the components of rust-toolchain.toml.
       - run: rustup toolchain install
+      - uses: actions/setup-python@v7.0.0
       - run: cargo fmt --all --check
       - run: cargo clippy --locked --workspace --all-targets -- -D warnings
       - run: cargo doc --locked --no-deps

@@ -6,7 +6,7 @@ usage() {
     cat <<'TEXT'
 usage: images/ssl-engine/build.sh [OUT.jar]
 
-Writes images/ssl-engine/ssl-engine.jar, or OUT.jar. Needs Maven and a JDK 17 or newer; JAVA_HOME selects the JDK.
+Writes images/ssl-engine/ssl-engine.jar, or OUT.jar. Needs Maven 3.10 and a JDK 17 or newer; JAVA_HOME selects the JDK.
 The result does not depend on the JDK.
 TEXT
 }

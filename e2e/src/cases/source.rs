@@ -17,7 +17,7 @@ use crate::testbed::programs::{cargo, maven};
 /// A compilation uses all cores. The weight leaves capacity for cases that mostly wait.
 const COMPILATION_WEIGHT: u32 = 4;
 
-/// The first build downloads the plugins, and Maven 3.8 does not lock its local repository.
+/// The first build downloads the plugins, and Maven may not lock its local repository.
 const ENGINE_BUILD: &str = "engine build";
 
 /// Without root they need a user namespace, which Ubuntu 24.04 and most containers forbid.
