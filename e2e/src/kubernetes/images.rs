@@ -175,12 +175,20 @@ fn add_class_archive(release: &KafkaRelease, opt: &Path) -> Result<()> {
     output_of(unshare.current_dir(opt).args(["--mount", "sh", "-c", script]).arg(release.class_list()?)).map(drop)
 }
 
-/// The libraries of the machine that these files need, as arguments of `archive.py`. In the image they have the names
-/// that the dynamic linker searches for.
+/// The libraries outside `folder` that these files need, as arguments of `archive.py`. The image has no `ld.so.cache`,
+/// so they go to `/lib`, which the dynamic linker always searches. The linker itself keeps its path.
 fn shared_libraries(folder: &Path, files: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<BTreeSet<String>> {
     let output = output_of(Command::new("ldd").current_dir(folder).args(files))?;
-    let libraries = output.split_whitespace().filter(|word| word.starts_with("/lib") || word.starts_with("/usr/lib"));
-    libraries.map(|library| Ok(format!("{}={library}", fs::canonicalize(library)?.display()))).collect()
+    let libraries = output.lines().filter_map(|line| match Vec::from_iter(line.split_whitespace())[..] {
+        [name, "=>", path, _] if path.starts_with('/') => Some((path, Path::new("/lib").join(name))),
+        [linker, _] if linker.starts_with('/') => Some((linker, linker.into())),
+        _ => None,
+    });
+
+    libraries
+        .filter(|(path, _)| !Path::new(path).starts_with(folder))
+        .map(|(path, target)| Ok(format!("{}={}", fs::canonicalize(path)?.display(), target.display())))
+        .collect()
 }
 
 fn archive_command(image: &Path, name: &str) -> Command {
