@@ -46,6 +46,8 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
         // As in Go and in browsers, AES-128 comes first. Its key schedule uses SHA-256, for which processors have
         // instructions. That of AES-256 uses SHA-384, which was a tenth of a request to the signer.
         provider.cipher_suites.sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
+        // Java takes the first group that it knows, and needs eight times as long for P-384 as for X25519.
+        provider.kx_groups.sort_by_key(|group| group.name() == rustls::NamedGroup::secp384r1);
         Arc::new(provider)
     });
     Arc::clone(&PROVIDER)
@@ -293,6 +295,14 @@ mod tests {
             let result = connect_in_memory(client.handshake().0, "a", server);
             assert_eq!(result, Err(rustls::CertificateError::BadSignature.into()), "{version:?}");
         }
+    }
+
+    #[test]
+    fn server_without_post_quantum_groups_is_offered_x25519_first() {
+        let groups = Vec::from_iter(crypto_provider().kx_groups.iter().map(|group| group.name()));
+        let first = groups.iter().find(|group| !group.post_quantum_secure());
+        assert_eq!(first, Some(&rustls::NamedGroup::X25519));
+        assert!(groups.contains(&rustls::NamedGroup::secp384r1));
     }
 
     #[test]
