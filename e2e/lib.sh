@@ -45,7 +45,7 @@ lock_target_folder() {
     # Waits only if all folders are locked.
     flock 8
     if [[ "$(cat "$folder/checkout" 2>/dev/null)" != "$REPO_DIR" ]]; then
-        find "$folder" -path '*/build/kraftlet*' -prune -exec rm -rf {} +
+        (cd "$folder" && find . -path '*/build/kraftlet*' -prune -exec rm -rf {} +)
         printf '%s' "$REPO_DIR" >"$folder/checkout"
     fi
     export CARGO_TARGET_DIR="$folder"
