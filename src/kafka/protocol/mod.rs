@@ -1,7 +1,7 @@
 //! The requests that kraftlet sends to Kafka, and the connection that carries them.
 //!
-//! The crate `kafka-protocol` is only the oracle of the tests. It allocates by a length that the peer sends, so one
-//! response could end the agent. These decoders never allocate more than the bytes that they have received.
+//! The crate `kafka-protocol` is only the oracle of the tests. These decoders never allocate more than the bytes that
+//! they have received.
 
 pub(super) mod requests;
 pub(super) mod partial_response;
