@@ -112,8 +112,15 @@ fn lose_state(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "configmap", "kraftlet-state"])?;
     expect_mounted(kafka, false)?;
     kafka.expect_findings(&["RevocationsNotStored", "--restore"])?;
-    let refusal = kafka.evict("events-0", "?dryRun=All")?.stderr;
-    kafka.context.verify_observed("no pod is evicted", refusal.contains("revoke --restore"), refusal)?;
+
+    // Until the cache of DNS has the restarted pod, that is the cause of the refusal.
+    let refused = wait::poll(wait::DEADLINE, "the refusal names the way out", || {
+        let eviction = kafka.evict("events-0", "?dryRun=All")?;
+        ensure!(!eviction.status.success(), "the eviction is admitted");
+        Ok(wait::holds(eviction.stderr.contains("revoke --restore"), || eviction.output()))
+    });
+    kafka.context.verify_that("no pod is evicted", refused)?;
+
     kafka.expect_plugin_succeeds(&["revoke", "--restore"])?;
     expect_mounted(kafka, true)
 }
