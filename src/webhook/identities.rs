@@ -135,10 +135,15 @@ impl RecordedCluster {
     /// record, and nothing shows that the cluster has run.
     pub(crate) async fn update(&self, api: &ApiClient, if_new: Option<ClusterIdentity>) -> Result<bool, ReportedError> {
         let name = &self.name;
-        if state::read_identity(api, name).await?.is_some_and(|stored| self.is_formed(&stored)) {
+        let stored = state::read_identity(api, name).await?;
+        if stored.as_ref().is_some_and(|stored| self.is_formed(stored)) {
             return Ok(true);
         }
         let evidence = query_agents(api, self).await?;
+        // Nothing can change then, and the change would read the record again.
+        if stored.is_some() && evidence == AgentEvidence::NoneRuns {
+            return Ok(false);
+        }
         let change = |stored: Option<&str>| {
             let stored = stored.map(|text| ClusterIdentity::decode(text.as_bytes())).transpose()?;
             Ok(self.next_record(stored.as_ref(), &evidence, if_new.as_ref())?.map(|identity| identity.encode()))
