@@ -36,6 +36,11 @@ pub fn system_time(at: Timestamp) -> SystemTime {
     SystemTime::try_from(at).expect("the 64-bit seconds of Unix hold each timestamp")
 }
 
+/// A time in the form of RFC 3339, as Kubernetes writes it.
+pub fn parse_time(text: &str) -> Option<SystemTime> {
+    text.parse().ok().map(system_time)
+}
+
 /// These behave as those of `SystemTime`.
 impl SteadyTime {
     pub const UNIX_EPOCH: Self = Self(SystemTime::UNIX_EPOCH);

@@ -17,7 +17,7 @@ pub mod reporting;
 pub mod disk;
 pub mod network;
 
-pub use clock::{ClockStep, SteadyTime, steady_now, system_time};
+pub use clock::{ClockStep, SteadyTime, parse_time, steady_now, system_time};
 pub use error_chain::error_chain;
 pub use finding::{Finding, Severity};
 pub use has_reason::{ErrorClass, HasReason};

@@ -24,7 +24,6 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use kube::client::{Body, UpgradeConnectionError};
@@ -41,7 +40,7 @@ use zeroize::Zeroizing;
 
 use crate::base::disk::SymlinkHandling;
 use crate::base::network::ByteStream;
-use crate::base::{disk, system_time};
+use crate::base::{disk, parse_time};
 use crate::kubernetes::error::{ApiError, ApiResult};
 use crate::kubernetes::kubectl_forwards::KubectlForwards;
 use crate::kubernetes::resource::{ApiResource, ResourcePath};
@@ -266,7 +265,7 @@ impl ApiClient {
     pub async fn server_time(&self) -> ApiResult<SystemTime> {
         let review: Value = self.create(&ApiResource::SELF_REVIEWS.all(), &json!({})).await?;
         let time = review.pointer("/metadata/creationTimestamp").and_then(Value::as_str);
-        Ok(time.and_then(|time| time.parse::<Timestamp>().ok()).map_or_else(SystemTime::now, system_time))
+        Ok(time.and_then(parse_time).unwrap_or_else(SystemTime::now))
     }
 
     /// Watches the selected objects from the resource version `since` on.

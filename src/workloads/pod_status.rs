@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PodIP;
 use serde::Deserialize;
 
+use crate::base::parse_time;
 use crate::base::reporting::BoundedText;
-use crate::base::system_time;
 use crate::kubernetes::{ContainerExit, ExitSequel};
 use crate::workloads::bounded;
 
@@ -136,7 +136,7 @@ impl PodStatus {
             exit_code: ended.exit_code,
             runtime_reason: ended.reason.clone(),
             message: ended.message.clone(),
-            ended_at: ended.finished_at.as_ref().and_then(|time| time.parse::<Timestamp>().ok()).map(system_time),
+            ended_at: ended.finished_at.as_deref().and_then(parse_time),
             restart_count: status.restart_count,
             sequel,
         })

@@ -6,10 +6,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::{HasReason, Reason, error_chain, system_time};
+use crate::base::{HasReason, Reason, error_chain, parse_time};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
 use crate::kubernetes::{ApiError, ApiResult, list, object_name, text};
 use crate::pki;
@@ -169,11 +168,11 @@ pub fn check_signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFindi
     let (signer, field) = (object("signer"), |name| lease.get("spec").and_then(|spec| text(spec, name)));
     let no_leader =
         |cause: &str| signer.critical(Reason::SignerLeaderMissing, cause).with_next(NextCommand::Log(SIGNER));
-    let renewed_at = field("renewTime").and_then(|time| time.parse::<Timestamp>().ok());
+    let renewed_at = field("renewTime").and_then(parse_time);
     let Some((leader, renewed_at)) = field("holderIdentity").filter(|name| !name.is_empty()).zip(renewed_at) else {
         return Some(no_leader("no replica is the leader, so none issues certificates"));
     };
-    match now.duration_since(system_time(renewed_at)) {
+    match now.duration_since(renewed_at) {
         Ok(age) if age > MAX_LEASE_AGE => {
             let cause = format!("{leader} renewed its Lease {} s ago, or its clock is behind", age.as_secs());
             Some(no_leader(&cause))

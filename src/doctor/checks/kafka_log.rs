@@ -5,10 +5,8 @@
 
 use std::time::SystemTime;
 
-use jiff::Timestamp;
-
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, system_time};
+use crate::base::{Reason, parse_time};
 use crate::diagnosis::without_secrets;
 
 /// The error with which Kafka has ended. Its texts have no passwords.
@@ -171,9 +169,9 @@ pub(super) fn error_entries(log: &str) -> Vec<ErrorEntry<'_>> {
 /// Kafka's own timestamps have no time zone, so only the one that the container runtime puts before a line is read.
 pub(super) fn split_timestamp(line: &str) -> (Option<SystemTime>, &str) {
     let (first_word, rest) = line.split_once(' ').unwrap_or_default();
-    match first_word.parse::<Timestamp>() {
-        Ok(timestamp) => (Some(system_time(timestamp)), rest),
-        Err(_) => (None, line),
+    match parse_time(first_word) {
+        Some(time) => (Some(time), rest),
+        None => (None, line),
     }
 }
 

@@ -1,9 +1,8 @@
 //! The stage of a rotation in the Secret of a CA, and the annotations by which a person ends a stage early.
 
-use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::base::system_time;
+use crate::base::parse_time;
 use crate::certificates::AnchorFingerprints;
 use crate::pki::{Certificate, is_anchored};
 use crate::state::{CaList, CaOwner, CaSecret, CaTime, IssuingCa, old_anchors, retired_cas};
@@ -52,7 +51,7 @@ impl CaGenerations {
         let next = state.next.and_then(|_| anchor_of(CaList::Next));
 
         let is_preparing_next = state.next.map_or(state.is_requested, |next| next.trusted_since.is_none());
-        let long_ago = LONG_AGO.parse::<Timestamp>().ok().map(system_time);
+        let long_ago = parse_time(LONG_AGO);
         let is_ordered = [state.next.and_then(|next| next.trusted_since), state.old_until].contains(&long_ago);
         Some(Self {
             signing,

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::base::reporting::BoundedText;
-use crate::base::{Reason, Severity, system_time};
+use crate::base::{Reason, Severity, parse_time};
 use crate::kubernetes::{ApiResource, CLIENT_ANNOTATION, annotation, list, text};
 use crate::operations::access::application_pods;
 use crate::operations::access::selection::ApplicationTarget;
@@ -24,15 +24,14 @@ pub(crate) async fn observe(
     let failure = |error| session.access.api_failure(&format!("cannot read pod {namespace}/{name}"), &error);
     let path = ApiResource::PODS.named(namespace, name).map_err(failure)?;
     let pod: Value = session.api.find(&path).await.map_err(failure)?.unwrap_or_default();
-    let created_at =
-        pod.pointer("/metadata/creationTimestamp").and_then(|time| time.as_str()?.parse::<jiff::Timestamp>().ok());
+    let created_at = pod.pointer("/metadata/creationTimestamp").and_then(Value::as_str).and_then(parse_time);
     let mut target = ApplicationTarget {
         pod: BoundedText::new(format!("{namespace}/{name}")),
         has_sidecar: annotation(&pod, CLIENT_ANNOTATION).is_some(),
         leaf: None,
         serials: Vec::new(),
         addresses: Vec::new(),
-        created_at: created_at.map_or_else(SystemTime::now, system_time),
+        created_at: created_at.unwrap_or_else(SystemTime::now),
     };
     match own_addresses(&pod) {
         Ok(addresses) => target.addresses = addresses,

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::base::{reporting, system_time};
+use crate::base::{parse_time, reporting};
 use crate::state::ca::owner::CaOwner;
 use crate::state::ca::secret::format::CREATED_FOR;
 use crate::state::ca::secret::object::CaSecret;
@@ -82,7 +82,7 @@ impl CaTime {
 impl CaSecret {
     /// `fallback` replaces a value that is not a timestamp. An error would stop the renewals of the whole cluster.
     pub(crate) fn time(&self, time: CaTime, fallback: Option<SystemTime>) -> Option<SystemTime> {
-        self.annotation(time.annotation())?.parse::<Timestamp>().map(system_time).ok().or(fallback)
+        parse_time(self.annotation(time.annotation())?).or(fallback)
     }
 
     /// Rounds up to whole seconds: no leaf expires after the recorded time.
