@@ -74,8 +74,8 @@ use crate::machine::kubernetes_programs::KubernetesRelease;
 use crate::machine::{GO, Prerequisite, WORKERS, apt};
 use crate::testbed::programs::BuildProfile;
 
-/// Three JVMs and the control plane. Two such cases fit on two cores, because both mostly wait.
-const WEIGHT: u32 = 7;
+/// Three JVMs and the control plane. Three such cases fit on two cores, because they mostly wait.
+const WEIGHT: u32 = 5;
 
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
@@ -239,8 +239,8 @@ fn before_installation(
     body: impl Fn(&mut KafkaPods<'_>) -> Result<()> + Send + Sync + 'static,
 ) -> TestCase {
     let namespace = name.replace('/', "-");
-    // All pods are in one cgroup, which gets one of two cores while another case is busy. Six JVMs that start at once
-    // need about 1.4.
+    // All pods are in one cgroup, which gets two thirds of a core while the other cases are busy. Six JVMs that start at
+    // once need about 1.4.
     let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
         run_with_logs(&mut KafkaPods::new(context, cluster, &namespace, pods)?, &body)
