@@ -27,7 +27,9 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     record.client(&["round-trip", "orders", "100"])?;
 
     reader.follow(&format!("{GUIDE}#1. Copy the files of each node"))?;
-    reader.follow(&format!("{GUIDE}#2. Start Kafka without kraftlet"))?;
+    // On the way back, the last broker has no controller, and waits until the kubelet kills it.
+    let start = read_page(&format!("{GUIDE}#2. Start Kafka without kraftlet"))?;
+    reader.follow_text(&start.replace("terminationGracePeriodSeconds: 300", "terminationGracePeriodSeconds: 30"))?;
     reader.follow(&format!("{GUIDE}#If Kafka does not start"))?;
     kafka.expect_healthy()?;
 
