@@ -159,6 +159,7 @@ impl CommandCost {
     /// Adds one run, with the events of the clients `since` its start. A record that was sent before does not count. One
     /// that is still outstanding does.
     pub(super) fn record(&mut self, kafka: &KafkaPods<'_>, duration: Duration, since: Timestamp) -> Result<()> {
+        kafka.context.note(format_args!("this run has taken {duration:.2?}"));
         self.seconds.push(duration.as_secs_f64());
         let until = Timestamp::now();
         for event in load_events(kafka, until)?.iter().filter(|event| event.at >= since) {
