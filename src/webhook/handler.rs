@@ -349,6 +349,7 @@ impl Webhook {
             && is_pod
             && !request.dry_run
         {
+            let count_read = || self.reader.count_record_read(namespace, from);
             self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster, count_read).await?;
         }
         Ok(plan)

@@ -96,7 +96,8 @@ impl SettingsReader {
             api,
             settings: Mutex::default(),
             settings_reads: Semaphore::new(MAX_CONCURRENT_READS),
-            read_limits: Mutex::new([caller_limit(512, 20), caller_limit(64, READ_INTERVAL_MS)]),
+            // One API server calls for all namespaces, and a hundred new clusters need more than 50 reads a second.
+            read_limits: Mutex::new([caller_limit(2048, 5), caller_limit(64, READ_INTERVAL_MS)]),
         }
     }
 
@@ -170,12 +171,21 @@ impl SettingsReader {
     }
 
     pub(crate) fn count_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
+        self.count_read_of(&from.to_string(), namespace)
+    }
+
+    /// Each new pod can cause a read of its cluster's record. These reads have limits of their own, so that a burst of pods
+    /// does not block a commit: a refused pod is created again, and a refused commit is not.
+    pub(crate) fn count_record_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
+        self.count_read_of(&format!("{from}/pods"), namespace)
+    }
+
+    fn count_read_of(&self, caller: &str, namespace: &str) -> Result<(), InjectionRefusal> {
         let [per_caller, per_namespace] = &mut *lock(&self.read_limits);
-        let from = from.to_string();
         let now = steady_now();
-        let key = format!("{from} {namespace}");
+        let key = format!("{caller} {namespace}");
         // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
-        let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(&from, now));
+        let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(caller, now));
         counted.and_then(|()| per_namespace.acquire(&key, now)).map_err(|wait| {
             let message =
                 format!("settings of namespace {namespace} are read too often; try again in {} s", wait.as_secs() + 1);
@@ -301,6 +311,14 @@ mod tests {
         assert_eq!(reading.as_deref(), Ok("shared"));
         assert_eq!(earlier, reading);
         assert_eq!(later, Err(Reason::SettingsReadLimitExceeded));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn burst_of_pods_leaves_the_reads_of_a_commit() {
+        let reader = reader(&[(10, "events")]);
+        allow_reads(&reader, 3);
+        assert_eq!((0..100).filter(|_| reader.count_record_read("prod", FROM).is_ok()).count(), 3);
+        assert_eq!(current_name(&reader).await.as_deref(), Ok("events"));
     }
 
     #[tokio::test(start_paused = true)]
