@@ -317,7 +317,9 @@ mod tests {
     async fn burst_of_pods_leaves_the_reads_of_a_commit() {
         let reader = reader(&[(10, "events")]);
         allow_reads(&reader, 3);
-        assert_eq!((0..100).filter(|_| reader.count_record_read("prod", FROM).is_ok()).count(), 3);
+        for pod in 0..100 {
+            assert_eq!(reader.count_record_read("prod", FROM).is_ok(), pod < 3, "pod {pod}");
+        }
         assert_eq!(current_name(&reader).await.as_deref(), Ok("events"));
     }
 
