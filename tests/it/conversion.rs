@@ -1,7 +1,6 @@
 //! `kraftlet new-cluster --from`, with the built binary.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 
 use kraftlet::base::yaml;
@@ -9,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::injected_manifests::replaced;
 use crate::support::local_cluster::{LocalCluster, assert_exit, text};
+use crate::support::programs::copy_program;
 
 const FORMER: &str = include_str!("../fixtures/own-statefulset.yaml");
 
@@ -869,7 +869,9 @@ fn command_of_an_unknown_image_finds_kafka() {
     let home = tempfile::tempdir().unwrap();
     let script = home.path().join("bin/kafka-server-start.sh");
     fs::create_dir(home.path().join("bin")).unwrap();
-    fs::write(&script, "echo started with $1\n").unwrap();
+    let text_file = home.path().join("script");
+    fs::write(&text_file, "echo started with $1\n").unwrap();
+    fs::copy(&text_file, &script).unwrap();
     let command: Vec<String> = serde_json::from_value(converted.kafka()["command"].take()).unwrap();
     let start = || {
         // The machine of this test may have a Kafka of its own.
@@ -883,7 +885,7 @@ fn command_of_an_unknown_image_finds_kafka() {
             .unwrap()
     };
     assert_exit(&start(), 2, &["the image has no kafka-server-start.sh"]);
-    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    copy_program(&text_file, &script);
     assert_eq!(text(&start().stdout), "started with /run/kraftlet/server.properties\n");
 
     let native = changed(&[(IMAGE, "apache/kafka-native:3.9.1")]);

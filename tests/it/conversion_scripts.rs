@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use proptest::prelude::*;
@@ -10,6 +9,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::conversion::{Converted, convert, run, with_files, with_variable};
 use crate::support::local_cluster::{assert_exit, text};
+use crate::support::programs::copy_program;
 
 /// With decreasing precedence, each with its milliseconds (`KafkaConfig.getLogRetentionTimeMillis`).
 const UNITS: [(&str, i64); 3] =
@@ -77,11 +77,10 @@ fn retention(lines: &str) -> i64 {
 
 fn former_retention(script: &str, is_dev: bool) -> i64 {
     let folder = tempfile::tempdir().unwrap();
-    // Another test may start a process while the file is open for writing, so only `bash` executes a copy of it.
     fs::write(folder.path().join("stand-in"), KAFKA).unwrap();
-    fs::set_permissions(folder.path().join("stand-in"), fs::Permissions::from_mode(0o755)).unwrap();
+    copy_program(&folder.path().join("stand-in"), &folder.path().join("kafka-server-start.sh"));
     let output = Command::new("bash")
-        .args(["-c", &format!("cp stand-in kafka-server-start.sh\n{script}")])
+        .args(["-c", script])
         .current_dir(folder.path())
         .env("DEV_MODE", is_dev.to_string())
         .env("DEV", u8::from(is_dev).to_string())

@@ -1,8 +1,6 @@
 //! A binary that cargo has installed must work without the checkout, and its build must need no JDK.
 
 use std::fs;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,7 +13,7 @@ use crate::harness::shared::wait_until_healthy;
 use crate::machine::apt;
 use crate::process::{output_of, retried};
 use crate::repository;
-use crate::testbed::programs::cargo;
+use crate::testbed::programs::{cargo, write_script};
 
 const POD: &str = "demo-0";
 
@@ -51,10 +49,8 @@ fn unpack_package(context: &CaseContext<'_>) -> Result<PathBuf> {
 fn install(context: &CaseContext<'_>, name: &str, source: &[&str]) -> Result<PathBuf> {
     let root = context.folder.join(name);
     let without_java = context.folder.join("without-java");
-    fs::create_dir_all(&without_java)?;
     for program in JAVA_PROGRAMS {
-        fs::write(without_java.join(program), "#!/bin/sh\necho \"the build has called $0\" >&2\nexit 127\n")?;
-        fs::set_permissions(without_java.join(program), Permissions::from_mode(0o755))?;
+        write_script(&without_java.join(program), "echo \"the build has called $0\" >&2\nexit 127")?;
     }
     // The dev profile and a lasting target folder save minutes. They do not change which files the build reads.
     let mut install = cargo(&["install", "--debug"]);

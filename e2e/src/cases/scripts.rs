@@ -9,7 +9,7 @@ use crate::harness::case::{CARGO, CaseContext, CaseTag, KUBERNETES_BUILD, RELEAS
 use crate::machine::{GO, Prerequisite, ZIG, apt};
 use crate::process::{output_of, retried};
 use crate::repository;
-use crate::testbed::programs::cargo;
+use crate::testbed::programs::{cargo, copy_program};
 
 /// A complete build of Kubernetes uses all cores for some minutes, but with the lowest priority. So other cases can run
 /// at the same time.
@@ -83,7 +83,8 @@ fn simulations(context: &CaseContext<'_>) -> Result<()> {
 /// The release binary must run in an empty root file system: no libc, no /etc, no /proc.
 fn release_binary(context: &CaseContext<'_>) -> Result<()> {
     let root = &context.folder;
-    let bytes = fs::copy(context.testbed.release_binary()?, root.join("kraftlet"))?;
+    copy_program(&context.testbed.release_binary()?, &root.join("kraftlet"))?;
+    let bytes = fs::metadata(root.join("kraftlet"))?.len();
     let run = |line: &str| {
         let mut chroot = Command::new("/usr/sbin/chroot");
         output_of(chroot.env_clear().env("POD_NAME", "empty-0").arg(root).arg("/kraftlet").args(line.split(' ')))

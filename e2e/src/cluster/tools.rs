@@ -1,8 +1,5 @@
 //! Runs Kafka's tools through the script that `init` writes. The tools are real; their scripts in `bin` are stand-ins.
 
-use std::fs;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use anyhow::Result;
@@ -10,6 +7,7 @@ use anyhow::Result;
 use crate::cluster::TestCluster;
 use crate::process::output_of;
 use crate::testbed::context::CaseContext;
+use crate::testbed::programs::write_script;
 
 const TOOLS_PACKAGE: &str = "org.apache.kafka.tools";
 
@@ -32,14 +30,12 @@ const TOOLS: [(&str, &str, &str); 11] = [
 /// variables are those of a Kafka with which no tool could start.
 pub fn run_tools(context: &CaseContext<'_>, cluster: &TestCluster, commands: &str) -> Result<String> {
     let bin = context.folder.join("bin");
-    fs::create_dir_all(&bin)?;
     for (name, class, former_package) in TOOLS {
         let package = if cluster.release.version.starts_with("3.") { former_package } else { TOOLS_PACKAGE };
         let java = cluster.release.tool(&context.testbed.cache, &format!("{package}.{class}"))?;
         let words = Vec::from_iter(java.get_args().map(|word| format!("'{}'", word.display()))).join(" ");
         let script = bin.join(format!("kafka-{name}.sh"));
-        fs::write(&script, format!("#!/bin/sh\nexec java $KAFKA_HEAP_OPTS $KAFKA_OPTS {words} \"$@\"\n"))?;
-        fs::set_permissions(script, Permissions::from_mode(0o755))?;
+        write_script(&script, &format!("exec java $KAFKA_HEAP_OPTS $KAFKA_OPTS {words} \"$@\""))?;
     }
     let path = format!("{}:{}", bin.display(), cluster.first_broker()?.run_folder().display());
     let mut shell = Command::new("bash");

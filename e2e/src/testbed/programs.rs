@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::process::{BUILD_DEADLINE, output_of, output_within};
 use crate::repository;
@@ -45,11 +45,22 @@ pub fn copy_binary(profile: BuildProfile, run_folder: &Path) -> Result<PathBuf> 
         }
     };
 
-    let folder = run_folder.join(format!("programs-{profile:?}"));
-    let copy = folder.join("kraftlet");
-    fs::create_dir_all(&folder)?;
-    fs::copy(&built, &copy).with_context(|| format!("cannot copy {}", built.display()))?;
+    let copy = run_folder.join(format!("programs-{profile:?}/kraftlet"));
+    copy_program(&built, &copy)?;
     Ok(copy)
+}
+
+/// Only a child process writes a program. If this process opened the file, a child that another thread starts at that
+/// moment would inherit it, and the kernel would refuse to execute the program ("Text file busy").
+pub fn copy_program(from: &Path, to: &Path) -> Result<()> {
+    output_of(Command::new("install").arg("-D").args([from, to])).map(drop)
+}
+
+/// Writes a program for `sh`.
+pub fn write_script(path: &Path, commands: &str) -> Result<()> {
+    let text = tempfile::NamedTempFile::new()?;
+    fs::write(&text, format!("#!/bin/sh\n{commands}\n"))?;
+    copy_program(text.path(), path)
 }
 
 /// A cargo command in the checkout. It does not change Cargo.lock.

@@ -15,6 +15,7 @@ use kraftlet::base::{HasReason, disk};
 use crate::storage::{
     TestDirectoryIds, format_disk, make_plan, normalised_tree, observe_disk, reasons, standalone, wanted, write_file,
 };
+use crate::support::programs::copy_program;
 
 /// The variable with the name of the test, for its second run.
 const INNER_TEST_VARIABLE: &str = "KRAFTLET_TEST_INSIDE";
@@ -56,7 +57,7 @@ fn as_ordinary_user(test: &str, body: impl FnOnce()) {
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let program = folder.path().join("it");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
+    copy_program(&std::env::current_exe().unwrap(), &program);
     let (uid, gid) = (format!("--reuid={ORDINARY_UID}"), format!("--regid={ORDINARY_UID}"));
     run_test_again(test, &program, &["setpriv", &uid, &gid, "--clear-groups"]);
 }

@@ -17,6 +17,7 @@ pub(crate) mod mounted_certificates;
 pub(crate) mod platform_fixtures;
 pub(crate) mod plugin;
 pub(crate) mod printed_commands;
+pub(crate) mod programs;
 pub(crate) mod replaced_cluster;
 pub(crate) mod revocations;
 pub(crate) mod running_sidecar;

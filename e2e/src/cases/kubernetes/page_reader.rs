@@ -8,8 +8,7 @@
 
 use std::fmt::Write;
 use std::fs;
-use std::fs::Permissions;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
@@ -22,6 +21,7 @@ use crate::manual::{check_output, code_blocks};
 pub(super) use crate::manual::{read_page, split_page};
 use crate::process::{output_of, run_command};
 use crate::repository;
+use crate::testbed::programs::write_script;
 
 /// The images of the test cluster, and their names in the pages.
 const IMAGES: [(&str, &str); 3] = [
@@ -61,8 +61,7 @@ impl<'a> PageReader<'a> {
             symlink(&kafka.cluster.kraftlet, folder.join(name))?;
         }
         // In place of `kind load image-archive --name NAME FILE`.
-        fs::write(folder.join("kind"), format!("#!/bin/sh\nexec {:?} \"$5\"\n", node.ctr(&["images", "import"])))?;
-        fs::set_permissions(folder.join("kind"), Permissions::from_mode(0o755))?;
+        write_script(&folder.join("kind"), &format!("exec {:?} \"$5\"", node.ctr(&["images", "import"])))?;
         fs::write(folder.join("hosts"), format!("127.0.0.1 localhost\n{NODE_IP} kafka.example.com\n"))?;
         fs::copy(node.kubeconfig("admin"), folder.join("kubeconfig"))?;
         reader.run(&format!("kubectl config set-context --current --namespace={}", kafka.namespace), "")?;

@@ -1,8 +1,6 @@
 //! A team's copy of this repository's manifests, which is served over HTTP on the loopback address of the control plane.
 
 use std::fs;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -11,6 +9,7 @@ use anyhow::Result;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::process::{ChildProcess, output_of};
 use crate::repository;
+use crate::testbed::programs::write_script;
 
 pub(super) struct GitServer {
     /// The working tree, whose branch is `main`.
@@ -28,13 +27,8 @@ impl GitServer {
         fs::create_dir_all(&folder)?;
         output_of(Command::new("cp").arg("--recursive").arg(repository().join("manifests")).arg(&folder))?;
 
-        let script = root.join("cgi-bin/git");
-        fs::create_dir(root.join("cgi-bin"))?;
-        fs::write(
-            &script,
-            format!("#!/bin/sh\nGIT_PROJECT_ROOT={root:?} GIT_HTTP_EXPORT_ALL=1 exec git http-backend\n"),
-        )?;
-        fs::set_permissions(script, Permissions::from_mode(0o755))?;
+        let backend = format!("GIT_PROJECT_ROOT={root:?} GIT_HTTP_EXPORT_ALL=1 exec git http-backend");
+        write_script(&root.join("cgi-bin/git"), &backend)?;
 
         let mut httpd = kafka.cluster.node.in_network("/bin/busybox".as_ref());
         httpd.args(["httpd", "-f", "-p", "127.0.0.1:8418", "-h"]).arg(&root);
