@@ -1,9 +1,8 @@
-//! How often a healthy broker may stop at the first request, and how long that request takes, beside the last release.
+//! How often a healthy broker may stop at the first request, and how long that request takes.
 
 #[path = "../../../tests/it/support/stand_in_node.rs"]
 mod stand_in_node;
 
-use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,15 +21,12 @@ use crate::machine::cgroups::{CgroupMounts, CpuResources};
 use crate::process::output_of;
 use crate::saturating_producers::{ProducerMode, SaturatingProducers};
 use crate::supervisor::run_name;
-use crate::testbed::earlier_release::EarlierRelease;
 use crate::workload::Workload;
 use crate::{bench, wait};
 
 struct VerdictBenchmark<'a> {
     context: &'a CaseContext<'a>,
     cluster: TestCluster,
-    /// The last release, and this one.
-    binaries: [(&'static str, PathBuf); 2],
     figures: Vec<BenchmarkFigure>,
 }
 
@@ -51,6 +47,9 @@ const RESULT_LIFETIME: Duration = Duration::from_millis(3200);
 
 const LATENESS: Duration = Duration::from_secs(2);
 
+/// The goals, less a margin for chance.
+const MIN_SAFE_PERCENT: f64 = 90.0;
+
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![TestCase::benchmark("bench/verdicts", run).needs([Prerequisite::Root, Prerequisite::Cgroups])]
 }
@@ -62,21 +61,21 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     let properties = broker.run_folder().join("client.properties");
     let classes = SaturatingProducers::compile(&context.testbed.cache, cluster)?;
     let producers = SaturatingProducers::start(cluster, broker, &classes, 50, Ok)?;
-    benchmark.compare("idle", BURSTABLE, 100.0, ask_all_nodes)?;
+    benchmark.measure("idle", BURSTABLE, 100.0, ask_all_nodes)?;
 
     let workload = Workload::start(&benchmark.cluster, &properties, 500)?;
-    benchmark.compare("500 records a second", BURSTABLE, 100.0, ask_all_nodes)?;
+    benchmark.measure("500 records a second", BURSTABLE, 100.0, ask_all_nodes)?;
     workload.stop()?;
 
     let before = producers.counters()?;
     producers.set_mode(ProducerMode::AcksAll)?;
-    benchmark.compare("saturated, Guaranteed", GUARANTEED, 95.0, ask_all_nodes)?;
-    benchmark.compare("saturated", BURSTABLE, 95.0, ask_all_nodes)?;
+    benchmark.measure("saturated, Guaranteed", GUARANTEED, 95.0, ask_all_nodes)?;
+    benchmark.measure("saturated", BURSTABLE, 95.0, ask_all_nodes)?;
     context.report(&format!("a saturated write took {} ms\n", producers.counters()?.latency_ms_since(&before)?));
     producers.set_mode(ProducerMode::Paused)?;
 
     let _stand_ins = add_stand_ins(&benchmark.cluster)?;
-    benchmark.compare("100 nodes, one agent 2 s late", GUARANTEED, 100.0, ask_beside_late_agent)?;
+    benchmark.measure("100 nodes, one agent 2 s late", GUARANTEED, 100.0, ask_beside_late_agent)?;
     bench::report(context, &benchmark.figures)
 }
 
@@ -84,10 +83,8 @@ impl<'a> VerdictBenchmark<'a> {
     /// The requests of the three Kafkas add up to the machine's cores, so a sidecar gets no more than its own request.
     fn start(context: &'a CaseContext<'a>) -> Result<Self> {
         let testbed = context.testbed;
-        let earlier = EarlierRelease::release_binary(&testbed.cache, "c907f84f", &context.folder.join("build.log"))?;
         let spec = ClusterSpec::new("4.4.0", NodeLayout::Combined);
-        let mut cluster = TestCluster::of_binary(testbed, &context.folder, &spec, earlier.clone())?;
-        let binaries = [("0.9.0", earlier), (env!("CARGO_PKG_VERSION"), testbed.release_binary()?)];
+        let mut cluster = TestCluster::of_binary(testbed, &context.folder, &spec, testbed.release_binary()?)?;
         cluster.edit_settings(|text| text.replace("last: 253}", "last: 2}"))?;
         cluster.bring_up()?;
 
@@ -95,41 +92,40 @@ impl<'a> VerdictBenchmark<'a> {
         for node in cluster.nodes.values() {
             limit_cpu(context, node.kafka.pid()?, CpuResources { request_millis, limit_millis: None })?;
         }
-        Ok(Self { context, cluster, binaries, figures: Vec::new() })
+        Ok(Self { context, cluster, figures: Vec::new() })
     }
 
-    /// The limit is the share of the last release, less a margin for chance.
-    fn compare(
+    fn measure(
         &mut self,
         name: &str,
         cpu: CpuResources,
         goal_percent: f64,
         ask: fn(&TestCluster, usize) -> Result<Vec<TimedVerdict>>,
     ) -> Result<()> {
-        let mut percents = Vec::new();
-        for (version, binary) in self.binaries.clone() {
-            self.restart_sidecars(binary, cpu)?;
-            let verdicts = ask(&self.cluster, self.context.testbed.size(8, 34))?;
-            verdicts.iter().flat_map(|verdict| &verdict.refusal).for_each(|body| self.context.note(body));
+        self.restart_sidecars(cpu)?;
+        let verdicts = ask(&self.cluster, self.context.testbed.size(8, 34))?;
+        verdicts.iter().flat_map(|verdict| &verdict.refusal).for_each(|body| self.context.note(body));
 
-            let safe = verdicts.iter().filter(|verdict| verdict.refusal.is_none()).count();
-            let seconds = Vec::from_iter(verdicts.iter().map(|verdict| verdict.seconds));
-            self.context.report(&format!(
-                "{name}, {version}: {safe} of {} safe; median {:.2} s, longest {:.2} s\n",
-                verdicts.len(),
-                percentile(&seconds, 50),
-                percentile(&seconds, 100),
-            ));
-            percents.push(100.0 * safe as f64 / verdicts.len() as f64);
-        }
+        let safe = verdicts.iter().filter(|verdict| verdict.refusal.is_none()).count();
+        let seconds = Vec::from_iter(verdicts.iter().map(|verdict| verdict.seconds));
+        self.context.report(&format!(
+            "{name}: {safe} of {} safe; median {:.2} s, longest {:.2} s\n",
+            verdicts.len(),
+            percentile(&seconds, 50),
+            percentile(&seconds, 100),
+        ));
 
-        let limit = (percents[0] - 10.0).max(50.0);
-        self.figures.push(BenchmarkFigure::at_least(format!("{name}, % safe"), percents[1], goal_percent, limit));
+        let percent = 100.0 * safe as f64 / verdicts.len() as f64;
+        self.figures.push(BenchmarkFigure::at_least(
+            format!("{name}, % safe"),
+            percent,
+            goal_percent,
+            MIN_SAFE_PERCENT,
+        ));
         Ok(())
     }
 
-    fn restart_sidecars(&mut self, binary: PathBuf, cpu: CpuResources) -> Result<()> {
-        self.cluster.programs.kraftlet = binary;
+    fn restart_sidecars(&mut self, cpu: CpuResources) -> Result<()> {
         for pod in self.cluster.pods() {
             self.cluster.node_mut(&pod)?.sidecar.kill_if_started();
             self.cluster.start_sidecar(&pod)?;

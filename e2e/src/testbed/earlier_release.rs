@@ -7,8 +7,9 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::cache::TestCache;
-use crate::process::{BUILD_DEADLINE, output_within, retried, run_with_log};
+use crate::process::{retried, run_with_log};
 use crate::repository;
+use crate::testbed::programs::copy_program;
 
 const TOOLCHAIN_FILE: &str = "rust-toolchain.toml";
 
@@ -33,7 +34,7 @@ impl EarlierRelease {
             cargo.args(["build", "--locked", "--bin", "kraftlet", "--target-dir"]).arg(&target).current_dir(&source);
             cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
             retried(|| run_with_log(&mut cargo, log))?;
-            fs::copy(target.join("debug/kraftlet"), folder.join("kraftlet"))?;
+            copy_program(&target.join("debug/kraftlet"), &folder.join("kraftlet"))?;
             let mut maven = Command::new("mvn");
             maven.args(["--batch-mode", "--no-transfer-progress", "-Dmaven.test.skip=true", "package"]);
             retried(|| run_with_log(maven.current_dir(source.join("images/ssl-engine")), log))
@@ -41,20 +42,6 @@ impl EarlierRelease {
         let source = entry.join("source");
         let engine_jar = source.join("images/ssl-engine/target/ssl-engine.jar");
         Ok(Self { source, kraftlet: entry.join("kraftlet"), engine_jar })
-    }
-
-    /// Builds the release binary of a commit with that commit's script, unless it is in the cache.
-    pub fn release_binary(cache: &TestCache, commit: &str, log: &Path) -> Result<PathBuf> {
-        let entry = cache.entry(&format!("kraftlet-{commit}-release"), |folder| {
-            let source = folder.join("source");
-            extract(commit, &source, log)?;
-
-            let mut build = Command::new(source.join("images/binary.sh"));
-            build.env("CARGO_TARGET_DIR", cache.folder("target-of-releases"));
-            fs::copy(output_within(&mut build, BUILD_DEADLINE)?.trim(), folder.join("kraftlet"))?;
-            Ok(())
-        })?;
-        Ok(entry.join("kraftlet"))
     }
 }
 
