@@ -60,9 +60,10 @@ pub(super) fn known_as_unused(objects: &ReleaseObjects) -> String {
 pub(super) fn is_dormant(change: &ValueChange, values: &Value) -> bool {
     let pointer = &change.pointer;
     let written = change.value.as_str().map_or_else(|| change.value.to_string(), str::to_owned);
-    let is_overridden = items(&values["pools"]).iter().all(|pool| overrides(pool, pointer));
+    let overrides = |pool: &Value| spellings(pointer).iter().any(|key| pool.pointer(key).is_some());
+    let is_overridden = items(&values["pools"]).iter().all(overrides);
     let in_pool = pointer.strip_prefix("/pools/").and_then(|rest| rest.find('/').map(|start| &rest[start..]));
-    let repeats_common = in_pool.is_some_and(|key| values.pointer(key) == Some(&change.value));
+    let repeats_common = in_pool.into_iter().flat_map(spellings).any(|key| values.pointer(key) == Some(&change.value));
     IMPLIED.iter().any(|(key, implied)| pointer == key && implied.contains(&written.as_str()))
         || is_overridden
         || repeats_common
@@ -94,12 +95,11 @@ fn without_warnings(object: &Value) -> Value {
     object
 }
 
-/// Whether a pool has its own value for a common one. CPU and memory have several spellings.
-fn overrides(pool: &Value, pointer: &str) -> bool {
-    let cpu = &["/cpu", "/resources/requests/cpu"][..];
-    let memory = &["/memory", "/resources/requests/memory", "/resources/limits/memory"][..];
-    let others = [cpu, memory].into_iter().find(|spellings| spellings.contains(&pointer)).unwrap_or_default();
-    others.iter().chain([&pointer]).any(|key| pool.pointer(key).is_some())
+/// The keys that set the same as this one. CPU and memory have several.
+fn spellings(pointer: &str) -> Vec<&str> {
+    let cpu = vec!["/cpu", "/resources/requests/cpu"];
+    let memory = vec!["/memory", "/resources/requests/memory", "/resources/limits/memory"];
+    [cpu, memory].into_iter().find(|keys| keys.contains(&pointer)).unwrap_or(vec![pointer])
 }
 
 fn add_words<'a>(value: &'a Value, words: &mut Vec<&'a str>) {
@@ -110,5 +110,21 @@ fn add_words<'a>(value: &'a Value, words: &mut Vec<&'a str>) {
             words.push(key);
         }
         add_words(inner, words);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn pool_may_repeat_a_common_value_in_another_spelling() {
+        for (request, want) in [("100m", true), ("200m", false)] {
+            let change = ValueChange { pointer: "/pools/0/resources/requests/cpu".to_owned(), value: json!(request) };
+            let values = json!({"cpu": "100m", "pools": [{"resources": {"requests": {"cpu": request}}}]});
+            assert_eq!(is_dormant(&change, &values), want, "{request}");
+        }
     }
 }
