@@ -27,8 +27,13 @@ pub struct DeadLine {
     pub message: String,
 }
 
-/// Those among the first [`MAX_LINES_OUTSIDE_POD`] lines of the settings and of each pool.
+/// Those of the settings and of each pool.
 pub fn dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
+    find_among_first(usize::MAX, cluster, pod_lines)
+}
+
+/// For the webhook, whose time all namespaces share: those among the first [`MAX_LINES_OUTSIDE_POD`] lines of each.
+pub(crate) fn first_dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
     find_among_first(MAX_LINES_OUTSIDE_POD, cluster, pod_lines)
 }
 
@@ -36,7 +41,7 @@ pub fn dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
 pub fn dead_lines_of_node(cluster: &Cluster, pool: &Pool, properties: &ServerProperties) -> Vec<DeadLine> {
     let all = properties.replaced.iter().chain(&properties.lines).chain(&properties.of_other_roles);
     let own = all.filter(|line| matches!(line.origin, PropertyOrigin::File(_) | PropertyOrigin::Environment(_)));
-    find_among_first(usize::MAX, cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
+    dead_lines(cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
 }
 
 /// A refusal for each dead line that `now` has and `before` has not. A cluster that runs with one can make other changes.

@@ -81,9 +81,9 @@ impl<'a> VariableChange<'a> {
         } else if !cluster.is_formed() {
             // `init` refuses the others. It does not see the variables of other pools, and no longer refuses a broker
             // once the controllers have formed the cluster.
-            let of_settings = cluster::dead_lines(cluster, &PodLines::new());
-            let dead = cluster::dead_lines(cluster, &pod_lines).into_iter().filter(|dead| !of_settings.contains(dead));
-            findings.extend(dead.map(DeadLine::refusal));
+            let of_settings = cluster::first_dead_lines(cluster, &PodLines::new());
+            let dead = cluster::first_dead_lines(cluster, &pod_lines).into_iter();
+            findings.extend(dead.filter(|dead| !of_settings.contains(dead)).map(DeadLine::refusal));
         } else {
             let is_of_chart = annotation(config_map, REVISION_ANNOTATION).is_some();
             if past == PoolPast::Nothing && (is_of_chart || others.values().any(|lines| lines.has_pods)) {

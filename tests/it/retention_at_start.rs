@@ -255,6 +255,16 @@ fn controller_forms_no_cluster_for_misspelt_brokers() {
 }
 
 #[test]
+fn check_of_manifests_reads_a_long_list_to_its_end() {
+    let cluster = single_node();
+    let others = String::from_iter((0..256).map(|number| format!("acme.key{number}: 1, ")));
+    let line = format!("    properties: {{all: {{{others}log.retention.days: 90}}}}\n    pools:");
+    fs::write(cluster.path("kafka.yaml"), MANIFESTS.replace("    pools:", &line)).unwrap();
+    let output = cluster.run(&["inject", "--check", "-f", "kafka.yaml"], &[]);
+    assert_exit(&output, 64, &["in a new cluster, log.retention.days"]);
+}
+
+#[test]
 fn check_of_manifests_refuses_a_misspelt_key() {
     let cluster = single_node();
     for (key, exit, want) in
