@@ -128,10 +128,9 @@ impl Webhook {
     }
 
     /// If the signer has just been installed, the next refresh would be too late. An error is ignored here: without the
-    /// CA the review is refused. The read counts as one of settings, because a flood of reviews would otherwise cause as
-    /// many reads.
+    /// CA the review is refused. The read is counted, because a flood of pods would otherwise cause as many reads.
     async fn ensure_signer_ca(&self, namespace: &str, from: IpAddr) {
-        if self.injection_config().signer_ca.is_none() && self.reader.count_read(namespace, from).is_ok() {
+        if self.injection_config().signer_ca.is_none() && self.reader.count_pod_read(namespace, from).is_ok() {
             let _ = self.refresh_signer_ca().await;
         }
     }
@@ -349,7 +348,7 @@ impl Webhook {
             && is_pod
             && !request.dry_run
         {
-            let count_read = || self.reader.count_record_read(namespace, from);
+            let count_read = || self.reader.count_pod_read(namespace, from);
             self.forming_clusters.record_identity(&self.api.with_namespace(namespace), &cluster, count_read).await?;
         }
         Ok(plan)

@@ -174,9 +174,9 @@ impl SettingsReader {
         self.count_read_of(&from.to_string(), namespace)
     }
 
-    /// Each new pod can cause a read of its cluster's record. These reads have limits of their own, so that a burst of pods
-    /// does not block a commit: a refused pod is created again, and a refused commit is not.
-    pub(crate) fn count_record_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
+    /// Each new pod can cause a read of its cluster's record, and of the signer's CA. These reads have limits of their own, so
+    /// that a burst of pods does not block a commit: a refused pod is created again, and a refused commit is not.
+    pub(crate) fn count_pod_read(&self, namespace: &str, from: IpAddr) -> Result<(), InjectionRefusal> {
         self.count_read_of(&format!("{from}/pods"), namespace)
     }
 
@@ -318,7 +318,7 @@ mod tests {
         let reader = reader(&[(10, "events")]);
         allow_reads(&reader, 3);
         for pod in 0..100 {
-            assert_eq!(reader.count_record_read("prod", FROM).is_ok(), pod < 3, "pod {pod}");
+            assert_eq!(reader.count_pod_read("prod", FROM).is_ok(), pod < 3, "pod {pod}");
         }
         assert_eq!(current_name(&reader).await.as_deref(), Ok("events"));
     }
