@@ -83,8 +83,9 @@ pub(super) fn crash_and_revert(delivery: &mut RealDelivery<'_, '_, Flux>) -> Res
     delivery.expect_refused("Helm upgrade failed")?;
     expect_crash(delivery.kafka)?;
 
+    // Flux reports the revert as failed too if it still sees the crashed pod, until its own next attempt.
     delivery.git.values = good;
-    delivery.apply()?;
+    delivery.apply_until_admitted()?;
     delivery.finish("a bad option and its revert", &start, &["events-2"])?;
     verify_policy_exists(delivery.kafka)
 }
