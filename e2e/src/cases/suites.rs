@@ -72,6 +72,7 @@ const FULL_SIZE: &[&str] = &["source/simulations", "java/golden-files/", "java/c
 
 const ON_REQUEST: &[&str] = &[
     "bench/drain",
+    "bench/kafka-start",
     "kafka/soak",
     "kubernetes/three-rounds-3-9",
     "kubernetes/three-rounds-4-3",
