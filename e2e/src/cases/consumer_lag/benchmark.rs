@@ -23,10 +23,10 @@ const PAUSE: Duration = Duration::from_secs(30);
 /// Half of the sidecar's default memory limit.
 const MAX_PEAK_MIB: f64 = 32.0;
 
-/// Uses the binary of the run, because the code of the dev profile meets the limits too.
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let settings = format!("{LOCAL_CA}{SETTING}");
     let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), &settings)?;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
     cluster.init_all()?;
     let node = cluster.node(POD)?;
     let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
@@ -69,8 +69,7 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
 
         context.report(&format!(
             "{size}: the tool took {tool_seconds:.1} s, the readings {first_seconds:.2} and {seconds:.2} s; {cpu:.2} s of \
-             CPU for a reading, a pause and a scrape; {:?} binary; load {}",
-            context.testbed.profile,
+             CPU for a reading, a pause and a scrape; load {}",
             fs::read_to_string("/proc/loadavg")?
         ));
         figures.extend([

@@ -21,6 +21,7 @@ const IDLE_TIME: Duration = Duration::from_secs(60);
 
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), LOCAL_CA)?;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
     cluster.bring_up()?;
     cluster.start_sidecar(POD)?;
 
