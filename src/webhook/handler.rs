@@ -604,7 +604,7 @@ mod tests {
         assert!(log.contains("from=10.0.0.1"), "{log}");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn reviews_without_a_signer_cause_few_reads() {
         let (webhook, reads) = start(SETTINGS);
         let annotations = json!({"kraftlet.dev/inject": "true", "kraftlet.dev/cluster": "events"});
@@ -615,8 +615,9 @@ mod tests {
             let request = Request::post(REVIEW_PATH).body(Bytes::from(review.clone())).unwrap();
             Arc::clone(&webhook).handle(request).await;
         }
-        let reads = reads.load(Ordering::Relaxed);
-        assert!((2..=64).contains(&reads), "{reads} reads");
+        // The settings once, and the signer's CA up to the limit of pods.
+        assert_eq!(reads.load(Ordering::Relaxed), 1 + 64);
+        assert_eq!(webhook.reader.count_read("prod", IpAddr::V4(Ipv4Addr::UNSPECIFIED)), Ok(()));
     }
 
     #[tokio::test]
