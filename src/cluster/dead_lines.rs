@@ -29,12 +29,24 @@ pub struct DeadLine {
 
 /// Those of the settings and of each pool.
 pub fn dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
-    find_among_first(usize::MAX, cluster, pod_lines)
+    let settings = cluster.properties.all_lines();
+    let lines = settings.iter().chain(pod_lines.values().flatten());
+    find_among(lines.filter(|line| !has_default(line)), cluster, pod_lines)
 }
 
-/// For the webhook, whose time all namespaces share: those among the first [`MAX_LINES_OUTSIDE_POD`] lines of each.
-pub(crate) fn first_dead_lines(cluster: &Cluster, pod_lines: &PodLines) -> Vec<DeadLine> {
-    find_among_first(MAX_LINES_OUTSIDE_POD, cluster, pod_lines)
+/// The refusals for a StatefulSet of a new cluster, whose variables are `own`.
+///
+/// `init` refuses the dead lines of the settings alone. It does not see the variables of other pools, and no longer refuses
+/// a broker once the controllers have formed the cluster.
+pub(crate) fn new_cluster_dead_lines(own: &[PropertyLine], cluster: &Cluster, pod_lines: &PodLines) -> Vec<Finding> {
+    let settings = cluster.properties.all_lines();
+    let no_pods = PodLines::new();
+    let is_for_records = |line: &&PropertyLine| decides_fate_of_records(&line.key) && !has_default(line);
+    let of_settings = find_among(settings.iter().filter(is_for_records), cluster, &no_pods);
+
+    let others = settings.iter().chain(pod_lines.values().flatten()).filter(is_for_records);
+    let others = others.filter(|line| !of_settings.iter().any(|dead| dead.line == **line));
+    refusals(own.iter().filter(|line| !has_default(line)).chain(others), cluster, pod_lines)
 }
 
 /// All, as far as one node can tell from its `properties`.
@@ -51,23 +63,23 @@ pub(crate) fn added_dead_lines(
     pod_lines: &PodLines,
 ) -> Vec<Finding> {
     let known = BTreeSet::from_iter(before.iter().map(identity));
-    let added = now.iter().filter(|line| !known.contains(&identity(line))).take(MAX_LINES_OUTSIDE_POD);
-    find_among(added, cluster, pod_lines).into_iter().map(DeadLine::refusal).collect()
+    refusals(now.iter().filter(|line| !known.contains(&identity(line))), cluster, pod_lines)
 }
 
-impl DeadLine {
-    pub(crate) fn refusal(self) -> Finding {
-        Finding::refusal(Reason::PropertiesUnused, self.message)
+/// All namespaces share the time of the webhook, so it refuses more lines than it searches.
+fn refusals<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<Finding> {
+    let refusal = |message| Finding::refusal(Reason::PropertiesUnused, message);
+    let mut known = BTreeSet::new();
+    let lines = Vec::from_iter(lines.filter(|line| known.insert(identity(line))));
+
+    if lines.len() > MAX_LINES_OUTSIDE_POD {
+        return vec![refusal(format!(
+            "{} properties are new or changed, and the webhook checks at most {MAX_LINES_OUTSIDE_POD} for their effect; \
+             want them in several changes",
+            lines.len()
+        ))];
     }
-}
-
-/// Without those that have Kafka's default, such as the 168 hours of its sample file.
-fn find_among_first(count: usize, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {
-    let has_default = |line: &PropertyLine| kafka_default(&line.key).is_some_and(|value| has_value(line, value));
-    let settings = cluster.properties.all_lines();
-    let lines = pods.values().flat_map(|lines| lines.iter().take(count));
-    let lines = settings.iter().take(count).chain(lines);
-    find_among(lines.filter(|line| !has_default(line)), cluster, pods)
+    find_among(lines.into_iter(), cluster, pods).into_iter().map(|dead| refusal(dead.message)).collect()
 }
 
 fn find_among<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {
@@ -161,6 +173,11 @@ fn nodes_that_need(line: &PropertyLine, cluster: &Cluster, pods: &PodLines) -> V
         }
     }
     nodes
+}
+
+/// Such as the 168 hours of Kafka's sample file.
+fn has_default(line: &PropertyLine) -> bool {
+    kafka_default(&line.key).is_some_and(|value| has_value(line, value))
 }
 
 /// `value` is in the smallest unit.

@@ -76,7 +76,7 @@ pub use change::update::{PoolVariables, SettingsUpdate, VariableLines};
 pub use client_policy::ClientPolicy;
 pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
 pub use dead_lines::{DeadLine, PodLines, dead_lines, dead_lines_of_node};
-pub(crate) use dead_lines::{added_dead_lines, first_dead_lines};
+pub(crate) use dead_lines::{added_dead_lines, new_cluster_dead_lines};
 pub use declared_topics::{DeclaredTopics, REMOTE_STORAGE, TopicSettings, topic_keeps_less};
 pub(crate) use denied_clients::needs_acls;
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};

@@ -6,9 +6,7 @@ use serde_json::Value;
 
 use crate::base::Finding;
 use crate::cluster;
-use crate::cluster::{
-    Cluster, DeadLine, PodLines, Pool, PoolVariables, PropertyLine, VariableLines, decides_fate_of_records,
-};
+use crate::cluster::{Cluster, PodLines, Pool, PoolVariables, PropertyLine, VariableLines, decides_fate_of_records};
 use crate::inject::{AdmissionRequest, variable_lines};
 use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, list, object_name};
 use crate::manifest::InjectionRefusal;
@@ -79,11 +77,7 @@ impl<'a> VariableChange<'a> {
                 findings.extend(cluster::shorter_retentions([&before, &now], cluster, pool));
             }
         } else if !cluster.is_formed() {
-            // `init` refuses the others. It does not see the variables of other pools, and no longer refuses a broker
-            // once the controllers have formed the cluster.
-            let of_settings = cluster::first_dead_lines(cluster, &PodLines::new());
-            let dead = cluster::first_dead_lines(cluster, &pod_lines).into_iter();
-            findings.extend(dead.filter(|dead| !of_settings.contains(dead)).map(DeadLine::refusal));
+            findings.extend(cluster::new_cluster_dead_lines(&self.now, cluster, &pod_lines));
         } else {
             let is_of_chart = annotation(config_map, REVISION_ANNOTATION).is_some();
             if past == PoolPast::Nothing && (is_of_chart || others.values().any(|lines| lines.has_pods)) {

@@ -172,24 +172,54 @@ fn node_with_a_dead_line_restarts_and_doctor_fails() {
     status_with(&cluster, "broker.properties) reaches no node");
 }
 
-/// Each unknown key is compared with all of Kafka's, and all namespaces share the webhook.
 #[tokio::test]
-async fn webhook_leaves_the_end_of_a_long_list_to_init() {
-    let objects = FakeApiObjects::default();
-    let unformed = settings(&[COMBINED], "") + &FORMED.replace("formed: true\n", "");
-    objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&unformed));
-    let cluster = single_node();
+async fn dead_variable_is_refused_after_any_number_of_others() {
+    let unformed = FakeApiObjects::default();
+    let text = settings(&[COMBINED], "") + &FORMED.replace("formed: true\n", "");
+    unformed.put("/api/v1/namespaces/prod/configmaps/events", config_map(&text));
+    let stored = set("events", &[]);
+    let formed = running(&[COMBINED], &[&stored]);
 
-    for (others, is_refused_by_webhook) in [(255, true), (256, false)] {
+    for (others, want) in [(255, "KAFKA_LOG_RETENTION_DAYS"), (256, "257 properties are new or changed")] {
         let names = Vec::from_iter((0..others).map(|number| format!("KAFKA_A_PLUGIN_{number}")));
         let mut variables = Vec::from_iter(names.iter().map(|name| (name.as_str(), "1")));
         variables.push(("KAFKA_LOG_RETENTION_DAYS", "9"));
 
-        let review = update_beside(&objects, "statefulsets", &Value::Null, &set("events", &variables)).await;
-        assert_eq!(review.is_err(), is_refused_by_webhook, "{others}: {review:?}");
-
-        variables.push(POD_VARIABLE);
-        let output = cluster.init(&variables);
-        assert!(!output.status.success() && text(&output.stderr).contains("KAFKA_LOG_RETENTION_DAYS"), "{output:?}");
+        for (objects, old) in [(&unformed, &Value::Null), (&formed, &stored)] {
+            let refusal = update_beside(objects, "statefulsets", old, &set("events", &variables)).await.unwrap_err();
+            assert!(refusal.contains(want), "{others}: {refusal}");
+        }
     }
+}
+
+#[tokio::test]
+async fn many_properties_are_admitted_in_several_changes() {
+    let with = |count| {
+        let lines = Vec::from_iter((0..count).map(|number| format!("a.plugin.{number}: 1")));
+        settings(&[COMBINED], &format!("all: {{{}}}", lines.join(", ")))
+    };
+    assert_refused(&with(0), &with(257), "want them in several changes").await;
+
+    commit(&with(0), &with(256)).await.unwrap();
+    commit(&with(256), &with(512)).await.unwrap();
+}
+
+#[test]
+fn init_and_doctor_find_a_dead_line_after_many_others() {
+    let others = String::from_iter((0..300).map(|number| format!("a.plugin.{number}=1\n")));
+    let add_file = |cluster: &LocalCluster| {
+        fs::create_dir(cluster.path("properties")).unwrap();
+        fs::write(cluster.path("properties/all.properties"), format!("{others}log.retention.days=9")).unwrap();
+    };
+
+    let new = single_node();
+    add_file(&new);
+    let output = new.init(&[POD_VARIABLE]);
+    assert!(!output.status.success() && text(&output.stderr).contains("log.retention.days"), "{output:?}");
+
+    let running = initialized(single_node());
+    add_file(&running);
+    let findings = text(&running.run(&["doctor"], &[POD_VARIABLE]).stdout);
+    let is_of_line = |line: &str| line.starts_with("critical") && line.contains("PropertiesUnused");
+    assert!(findings.lines().any(is_of_line), "{findings}");
 }
