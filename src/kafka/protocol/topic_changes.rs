@@ -31,7 +31,6 @@ pub const TOPICS_PER_CHANGE: usize = 100;
 const TIMEOUT_MS: i32 = 10_000;
 
 impl KafkaConnection {
-    /// A topic that exists already is no rejection.
     pub async fn create_topics(&mut self, topics: &[NewTopic<'_>]) -> Result<Rejections, ConnectionError> {
         self.send_in_batches(KafkaApi::CREATE_TOPICS, topics, encode_create_topics, decode_create_topics).await
     }
@@ -144,8 +143,7 @@ fn decode_create_topics(mut reader: WireReader<'_>) -> Result<Rejections, Respon
             reader.take(3)?;
             reader.skip_tagged_fields()?;
         }
-        let exists = ErrorCode(code) == ErrorCode::TOPIC_ALREADY_EXISTS;
-        Ok::<_, ResponseError>(if exists { None } else { rejection(name, code, message) })
+        Ok::<_, ResponseError>(rejection(name, code, message))
     })?;
     Ok(results.into_iter().flatten().collect())
 }

@@ -14,8 +14,8 @@ use crate::base::reporting::{named, pluralize};
 use crate::cluster::{DeclaredTopics, REMOTE_STORAGE, TopicSettings, in_smallest_unit, keys_in_all_units};
 use crate::kafka;
 use crate::kafka::{
-    ConfigResource, ConfigUpdate, ConfigValues, ConnectionError, KafkaConnection, NewTopic, NodeConfig, Rejections,
-    TOPICS_PER_CHANGE, TopicReference, Uuid,
+    ConfigResource, ConfigUpdate, ConfigValues, ConnectionError, ErrorCode, KafkaConnection, NewTopic, NodeConfig,
+    Rejections, ResponseError, TOPICS_PER_CHANGE, TopicReference, Uuid,
 };
 use crate::operations::declarations::agent::rounds::{RoundEnd, RoundReport, Rounds};
 use crate::operations::declarations::progress::TOPICS;
@@ -109,8 +109,13 @@ async fn apply(
         rejections.extend(rejected);
     };
 
-    let created = connection.create_topics(&missing).await?;
-    add("created", missing.iter().map(|topic| topic.name).collect(), created);
+    // A broker that lags behind the controller does not list a new topic yet.
+    let mut rejected = connection.create_topics(&missing).await?;
+    let unlisted = Rejections::from_iter(rejected.extract_if(.., |_, error| {
+        matches!(error, ResponseError::Rejected { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. })
+    }));
+    let created = missing.iter().map(|topic| topic.name).filter(|name| !unlisted.contains_key(*name));
+    add("created", created.collect(), rejected);
 
     let totals = Vec::from_iter(existing.iter().filter_map(|topic| Some((topic.name(), topic.plan.partitions?))));
     let enlarged = connection.add_partitions(&totals).await?;
@@ -123,7 +128,7 @@ async fn apply(
 
     report.has_written =
         !report.changes.is_empty() || outdated.iter().any(|topic| !rejections.contains_key(topic.name()));
-    report.may_succeed_later = !rejections.is_empty() || existing.iter().any(needs_defaults);
+    report.may_succeed_later = !rejections.is_empty() || !unlisted.is_empty() || existing.iter().any(needs_defaults);
     report.applied = existing.iter().filter(|topic| topic.is_applied()).count();
 
     // The causes may have the names of topics in any form.
