@@ -133,6 +133,15 @@ impl KubernetesMachine {
         self.host.wait_for("containerd responds", self.ctr(&["version"]))
     }
 
+    pub fn stop_runtime(&self) -> Result<()> {
+        self.host.take("containerd").context("containerd is not running")?.stop().map(drop)
+    }
+
+    /// `root` of containerd.toml.
+    pub fn runtime_data(&self) -> PathBuf {
+        self.folder().join("containerd")
+    }
+
     /// The second half of [`Self::switch_on`].
     pub fn join(&self) -> Result<()> {
         self.start_kubelet()?;
@@ -184,6 +193,11 @@ impl KubernetesMachine {
 
     pub fn import_image(&self, archive: &Path) -> Result<()> {
         output_of(self.ctr(&["images", "import", "--no-unpack"]).arg(archive)).map(drop)
+    }
+
+    /// One on each line.
+    pub fn image_names(&self) -> Result<String> {
+        output_of(&mut self.ctr(&["images", "list", "--quiet", "name~=^localhost/"]))
     }
 
     pub fn is_on(&self) -> bool {

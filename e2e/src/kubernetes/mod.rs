@@ -8,6 +8,7 @@ pub mod node;
 pub mod disks;
 pub mod workers;
 pub mod images;
+pub mod image_store;
 pub mod manifests;
 pub mod kafka;
 pub mod volumes;
@@ -28,6 +29,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::kubernetes::image_store::ImageStore;
 use crate::kubernetes::machine::{KubernetesDelays, KubernetesMachine};
 use crate::kubernetes::network::ClusterAddresses;
 use crate::kubernetes::node::KubernetesNode;
@@ -73,6 +75,7 @@ pub struct KubernetesCluster {
     /// The binary under test, which is also in the image.
     pub kraftlet: PathBuf,
     pub profile: BuildProfile,
+    image_store: ImageStore,
 }
 
 impl KubernetesCluster {
@@ -86,11 +89,11 @@ impl KubernetesCluster {
         };
 
         let node = KubernetesNode::start(context, setup)?;
-        node.import_image(&images::pause(context)?)?;
-        node.import_image(&image)?;
-        node.import_image(&images::kafka(context, KAFKA_VERSION)?)?;
+        let image_store = ImageStore::prepare(context, &image, &node.machine)?;
+        image_store.copy_to(&node.machine)?;
+        node.machine.switch_on()?;
         context.note("Kubernetes is ready");
-        Ok(Self { workers: Vec::new(), node, kraftlet, profile })
+        Ok(Self { workers: Vec::new(), node, kraftlet, profile, image_store })
     }
 
     /// Applies manifests/install and waits until its Deployments are available.

@@ -33,7 +33,7 @@ pub struct KubernetesNode {
 }
 
 impl KubernetesNode {
-    /// Starts all processes, and waits until the node is ready and kube-proxy has set up the Services.
+    /// Starts the control plane, and installs the machine. That is still switched off.
     pub fn start(context: &CaseContext<'_>, setup: KubernetesSetup) -> Result<Self> {
         // No name is the prefix of another one, because kernel objects are released by their prefix.
         let name = format!("k8s-{:03}", STARTED.fetch_add(1, Ordering::Relaxed));
@@ -51,7 +51,6 @@ impl KubernetesNode {
         node.start_controllers()?;
         node.start_dns(setup.delays, setup.addresses.dns)?;
         node.machine.install()?;
-        node.machine.switch_on()?;
         Ok(node)
     }
 

@@ -13,7 +13,7 @@ use crate::testbed::context::CaseContext;
 
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
-/// The archive with the images of the first machine. The workers cannot pull any.
+/// The archive with the images that a case has added to the first machine. The workers cannot pull any.
 const IMAGES: &str = "images.tar";
 
 /// `kubectl drain` ends with an error if a call of the webhook fails. The upgrade of a node pool then tries again.
@@ -22,8 +22,10 @@ const DRAIN_ATTEMPTS: usize = 3;
 impl KubernetesCluster {
     /// Starts a worker in each zone, and moves webhook and signer to them.
     pub fn start_workers(&mut self, context: &CaseContext<'_>) -> Result<()> {
-        let names = output_of(&mut self.node.ctr(&["images", "list", "--quiet", "name~=^localhost/"]))?;
-        output_of(self.node.ctr(&["images", "export"]).arg(self.node.folder.join(IMAGES)).args(names.lines()))?;
+        let added = self.image_store.added_to(&self.node.machine)?;
+        if !added.is_empty() {
+            output_of(self.node.ctr(&["images", "export"]).arg(self.node.folder.join(IMAGES)).args(added))?;
+        }
         self.add_workers(&ZONES)?;
         context.note("three workers are ready");
         self.kubectl(&["taint", "node", FIRST_MACHINE, "node-role.kubernetes.io/control-plane:NoSchedule"])?;
@@ -37,12 +39,15 @@ impl KubernetesCluster {
         for zone in zones {
             let worker = self.node.machine.connect_worker(u8::try_from(self.workers.len() + 1)?, zone)?;
             worker.install()?;
+            self.image_store.copy_to(&worker)?;
             self.workers.push(worker);
         }
         let images = self.node.folder.join(IMAGES);
         let start = |worker: &KubernetesMachine| {
             worker.start_runtime()?;
-            worker.import_image(&images)?;
+            if images.exists() {
+                worker.import_image(&images)?;
+            }
             worker.join()
         };
         thread::scope(|scope| {
