@@ -74,6 +74,28 @@ async fn cut_waits_for_the_rollout_of_a_variable_that_keeps_more() {
 }
 
 #[tokio::test]
+async fn size_of_other_variables_changes_no_verdict() {
+    for (count, bytes) in [(0, 0), (1, 20_000), (200, 60)] {
+        let large_pool = |updated| {
+            let pool = pool(&[("HOURS", "720")], updated);
+            pool.edit(STATEFUL_SET, |set| {
+                let env = set["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+                let other = |number| json!({"name": format!("KAFKA_A_PLUGIN_{number}"), "value": "x".repeat(bytes)});
+                env.extend((0..count).map(other));
+            });
+            pool
+        };
+
+        let refusal = commit(&large_pool(2), CUT, HOURS).await.unwrap_err();
+        assert!(refusal.contains("wait for the rollout"), "{count} of {bytes} bytes: {refusal}");
+        commit(&large_pool(3), CUT, HOURS).await.unwrap();
+
+        let refusal = commit(&large_pool(3), ["", "log.retention.hours: 8760"], HOURS).await.unwrap_err();
+        assert!(refusal.contains("is hidden by"), "{count} of {bytes} bytes: {refusal}");
+    }
+}
+
+#[tokio::test]
 async fn stuck_rollout_permits_an_emergency_cut() {
     commit(&pool(&[], 1), CUT, "").await.unwrap();
 
