@@ -74,8 +74,8 @@ fn refusals<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster
 
     if lines.len() > MAX_LINES_OUTSIDE_POD {
         return vec![refusal(format!(
-            "{} properties are new or changed, and the webhook checks at most {MAX_LINES_OUTSIDE_POD} for their effect; \
-             want them in several changes",
+            "{} properties are new or changed, so the webhook has checked none for its effect; want at most \
+             {MAX_LINES_OUTSIDE_POD} in one change, or run `kraftlet inject --check` on the manifests before you override this",
             lines.len()
         ))];
     }

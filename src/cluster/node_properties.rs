@@ -132,8 +132,18 @@ pub(crate) fn pool_refusals(
             refusals.chain(token_rules::token_defects(cluster.kafka_version, &checked.properties, is_new)).collect()
         }
         Some(Err(error)) => vec![refuse(&error.to_string())],
-        None => Vec::new(),
+        None => {
+            invalid_values(cluster, pool).iter().map(|message| refuse(&property_refusal(message).message)).collect()
+        }
     }
+}
+
+/// The one check that is cheap enough for any number of lines in the settings.
+fn invalid_values(cluster: &Cluster, pool: &Pool) -> Vec<String> {
+    let version = cluster.kafka_version;
+    let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
+    lines.retain(|line| version.is_known() && kafka::config_key(version, &line.key).is_some());
+    kafka_rules::rejected_properties(&lines, version, false)
 }
 
 /// Only the defects of its listeners for OAuth.

@@ -198,7 +198,7 @@ async fn many_properties_are_admitted_in_several_changes() {
         let lines = Vec::from_iter((0..count).map(|number| format!("a.plugin.{number}: 1")));
         settings(&[COMBINED], &format!("all: {{{}}}", lines.join(", ")))
     };
-    assert_refused(&with(0), &with(257), "want them in several changes").await;
+    assert_refused(&with(0), &with(257), "want at most 256 in one change").await;
 
     commit(&with(0), &with(256)).await.unwrap();
     commit(&with(256), &with(512)).await.unwrap();

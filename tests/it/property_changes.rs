@@ -32,6 +32,18 @@ fn set_with_variable() -> Value {
 }
 
 #[tokio::test]
+async fn invalid_value_is_refused_after_any_number_of_other_lines() {
+    let size = "message.max.bytes: 10MB";
+    for count in [255, 256, 900] {
+        let others = String::from_iter((0..count).map(|number| format!("a.plugin.{number}: 1, ")));
+        assert_refused(&all(&others), &all(&format!("{others}{size}")), "the value is \"10MB\"").await;
+
+        // One that the cluster has already blocks no other change.
+        warnings(&format!("{others}{size}"), &format!("{others}{size}, num.partitions: 2")).await;
+    }
+}
+
+#[tokio::test]
 async fn only_an_added_invalid_value_is_refused() {
     let size = "message.max.bytes: 10MB";
     let both = format!("{size}, log.retention.bytes: 100Gi");
