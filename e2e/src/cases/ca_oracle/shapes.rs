@@ -1,6 +1,7 @@
 //! Hierarchies of CAs in the shapes of common products. They are stand-ins: OpenSSL generates all of them.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
@@ -177,9 +178,18 @@ impl CaProfile {
 
         let issuer =
             level.checked_sub(1).map(|above| format!("-CA {above}.crt -CAkey {above}.key")).unwrap_or_default();
+
+        // New RSA keys would take most of the case's time, so all hierarchies share one for each kind and level.
+        let shared = format!("../{level}-{}.key", key.replace(' ', ""));
+        let source = if folder.join(&shared).exists() {
+            format!("-key {shared}")
+        } else {
+            format!("-newkey {key} -keyout {shared}")
+        };
+        symlink(&shared, folder.join(format!("{level}.key")))?;
+
         let line = format!(
-            "req -x509 -config {level}.cnf -utf8 -days 90 -noenc -newkey {key} {signature} {issuer} \
-             -keyout {level}.key -out {level}.crt -subj"
+            "req -x509 -config {level}.cnf -utf8 -days 90 -noenc {source} {signature} {issuer} -out {level}.crt -subj"
         );
         let mut openssl = Command::new("openssl");
         openssl.current_dir(folder).args(line.split_whitespace()).arg(subject.replace('%', &level.to_string()));
