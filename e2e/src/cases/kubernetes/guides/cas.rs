@@ -16,7 +16,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
         prepare_outside_client(reader)?;
         reader.follow("how-to/other-clients.md#Node ports")?;
         restore_ca(kafka, reader)?;
-        change_to_own_ca(reader)?;
+        change_to_own_ca(kafka, reader)?;
         refuse_same_key_after_leak(reader)?;
         restore_old_backup(kafka, reader)?;
         reader.follow("reference/backups.md#Order a new CA")?;
@@ -43,12 +43,18 @@ fn restore_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
 }
 
 /// The client has files of its own, so the command waits for it twice. Its old certificate works until the last stage.
-fn change_to_own_ca(reader: &PageReader<'_>) -> Result<()> {
+fn change_to_own_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    // Each timeout leaves the rotation where it is, and the same command continues it.
+    let rotate_until = |options: &str, want: &str| {
+        let command = format!("! kubectl kraftlet rotate-ca {options} --timeout 15s\n");
+        kafka.context.eventually(&format!("rotate-ca {options} prints {want:?}"), || reader.run(&command, want))
+    };
+
     reader.follow("how-to/own-ca.md#Prerequisites")?;
     reader.follow("how-to/own-ca.md#1. Store the CA")?;
-    reader.run("! kubectl kraftlet rotate-ca --to events-ca --timeout 15s\n", "waits for User:CN=billing")?;
+    rotate_until("--to events-ca", "waits for User:CN=billing")?;
     reader.follow(NEW_CLIENT_FILES)?;
-    reader.run("! kubectl kraftlet rotate-ca --trusted-outside --timeout 45s\n", "stage 3 of 3")?;
+    rotate_until("--trusted-outside", "stage 3 of 3")?;
     expect_record(reader)?;
 
     reader.run("cp -r billing old\n", "")?;
