@@ -77,9 +77,6 @@ use crate::testbed::programs::BuildProfile;
 /// Three JVMs and the control plane. Three such cases fit on two cores, because they mostly wait.
 const WEIGHT: u32 = 5;
 
-/// Up to six JVMs. All pods of a case are in one cgroup, whose two thirds of a core beside two busy cases would not start them.
-const DOUBLE_WEIGHT: u32 = 2 * WEIGHT;
-
 const COMBINED_PODS: &[&str] = &["events-0", "events-1", "events-2"];
 
 const USUAL: KubernetesSetup = KubernetesSetup {
@@ -95,8 +92,10 @@ const NEWEST: KubernetesSetup = KubernetesSetup { release: KubernetesRelease::V1
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let with_history = |case: TestCase| case.needs_programs(&[apt::GIT]);
-    let from_git =
-        |name, body| case(USUAL, name, COMBINED_PODS, body).needs(WORKERS).needs([Prerequisite::Conda(HELM_4)]);
+    let from_git = |name, body| {
+        let case = case(USUAL, name, COMBINED_PODS, body).needs(WORKERS).needs([Prerequisite::Conda(HELM_4)]);
+        TestCase { weight: WHOLE_MACHINE, ..case }
+    };
     let examples = |name, body: PodsCaseBody| {
         with_history(before_installation(USUAL, name, COMBINED_PODS, body)).needs([GO, Prerequisite::Conda(HELM_4)])
     };
@@ -143,7 +142,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "own-statefulset/ordered", COMBINED_PODS, guides::own_statefulset::data_with_ordered_ready),
         case(USUAL, "combined", COMBINED_PODS, combined::run),
         case(USUAL, "clients", clients::PODS, clients::run).needs_programs(&[apt::KCAT]),
-        TestCase { weight: DOUBLE_WEIGHT, ..case(USUAL, "pipeline", COMBINED_PODS, pipeline::run) },
+        TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "pipeline", COMBINED_PODS, pipeline::run) },
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
         case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
@@ -240,7 +239,9 @@ fn before_installation(
     body: impl Fn(&mut KafkaPods<'_>) -> Result<()> + Send + Sync + 'static,
 ) -> TestCase {
     let namespace = name.replace('/', "-");
-    let weight = if pods.len() > COMBINED_PODS.len() { DOUBLE_WEIGHT } else { WEIGHT };
+    // All pods are in one cgroup, which gets two thirds of a core while the other cases are busy. Six JVMs that start at
+    // once need about 1.4.
+    let weight = if pods.len() > COMBINED_PODS.len() { WHOLE_MACHINE } else { WEIGHT };
     TestCase::on_kubernetes(format!("kubernetes/{name}"), weight, setup, move |context, cluster| {
         run_with_logs(&mut KafkaPods::new(context, cluster, &namespace, pods)?, &body)
     })
