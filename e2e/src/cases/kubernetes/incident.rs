@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, anyhow, ensure};
@@ -14,7 +15,7 @@ use crate::engine_handshake::pem_properties;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
 use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
-use crate::process::ChildProcess;
+use crate::process::{ChildProcess, output_of};
 use crate::wait;
 
 /// Connects from the machine, with copies of keystores.
@@ -59,15 +60,17 @@ fn start(kafka: &KafkaPods<'_>) -> Result<OwnManifests> {
 
 /// No node sees the second leaf before the revocation.
 fn revoke_after_renewal(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &OwnManifests) -> Result<()> {
-    let first = thief.steal(VICTIM, CLIENT_KEYSTORE, "first")?;
+    thief.steal(VICTIM, CLIENT_KEYSTORE, "first")?;
     thief.call("hold", "first", "events-0")?;
-    let of_application = thief.steal(APPLICATION, CLIENT_KEYSTORE, "innocent")?;
     kafka.apply(&manifests.render())?;
     kafka.expect_clients_running()?;
-    kafka.context.eventually("both applications have renewed their certificates", || {
-        ensure!(thief.steal(VICTIM, CLIENT_KEYSTORE, "renewed")? != first, "{VICTIM} has its first one");
-        wait::holds(thief.steal(APPLICATION, CLIENT_KEYSTORE, "innocent")? != of_application, String::new)
-    })?;
+    // A renewal just before that change still has the short lifetime.
+    for (pod, name) in [(VICTIM, "renewed"), (APPLICATION, "innocent")] {
+        kafka.context.eventually(&format!("{pod} has a certificate that outlasts the case"), || {
+            thief.steal(pod, CLIENT_KEYSTORE, name)?;
+            output_of(Command::new("openssl").args(["x509", "-checkend", "3600", "-in"]).arg(thief.file(name, "pem")))
+        })?;
+    }
     let output = kafka.expect_plugin_succeeds(&["revoke", "--pod", VICTIM])?.output();
     let is_told = output.contains("in force on 3 of 3 nodes") && output.contains("clients.allow still permits");
     kafka.context.verify_observed("revoke says that a new pod gets a certificate", is_told, output)?;
@@ -158,15 +161,14 @@ impl<'a> Thief<'a> {
         Ok(Self { kafka, client })
     }
 
-    /// Copies a keystore under a name, and the present trust anchors. Returns the keystore.
-    fn steal(&self, pod: &str, path: &str, name: &str) -> Result<String> {
+    /// Copies a keystore under a name, and the present trust anchors.
+    fn steal(&self, pod: &str, path: &str, name: &str) -> Result<()> {
         let container = if self.kafka.pods.iter().any(|node| node == pod) { "kafka" } else { pod };
         let keystore = self.kafka.kubectl(&["exec", pod, "-c", container, "--", "/bin/busybox", "cat", path])?;
         let truststore = self.file("trust", "pem");
         fs::write(&truststore, self.kafka.field("configmap", "kraftlet-trust", r"{.data.events\.crt}")?)?;
         fs::write(self.file(name, "pem"), &keystore)?;
-        fs::write(self.file(name, "properties"), pem_properties(&self.file(name, "pem"), &truststore))?;
-        Ok(keystore)
+        Ok(fs::write(self.file(name, "properties"), pem_properties(&self.file(name, "pem"), &truststore))?)
     }
 
     /// Tries a revoked key at every pod, again and again, while a command of the plugin runs.
