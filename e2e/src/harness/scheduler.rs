@@ -57,6 +57,9 @@ const MAX_RUNNABLE_PER_CORE: usize = 2;
 /// up in bursts. With this share of the CPU time unused, there is room for another job.
 const MIN_UNUSED_PERCENT: u64 = 15;
 
+/// Cases that overload the machine still have quiet seconds. A case that starts then makes timeouts expire.
+const MAX_LOAD_PER_CORE: usize = 8;
+
 /// The samples of one measurement span two seconds. By then the JVMs of the last job are starting.
 const LOAD_SAMPLES: usize = 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -86,15 +89,24 @@ pub fn run(
     });
 }
 
-/// Whether few threads wait for a core, on average over two seconds, or the cases leave CPU time unused.
+/// Whether few threads wait for a core, on average over two seconds, or the cases leave CPU time unused. After a minute
+/// of overload, neither counts.
 ///
 /// The weights alone are not enough: cases need more CPU in some phases than in others, and other programs may use the
 /// machine too. With a core less, the full capacity made a Kafka node wait for seconds, and its agent reported that.
 pub fn has_spare_cpu() -> bool {
     let before = read_stat();
     let (cores, runnable): (Vec<usize>, Vec<usize>) = load_samples().into_iter().unzip();
-    runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
-        || unused_percent(&before, &read_stat()) >= MIN_UNUSED_PERCENT
+    let is_quiet = runnable.iter().sum::<usize>() <= MAX_RUNNABLE_PER_CORE * cores.iter().sum::<usize>()
+        || unused_percent(&before, &read_stat()) >= MIN_UNUSED_PERCENT;
+
+    let load = load_of_last_minute(&fs::read_to_string("/proc/loadavg").unwrap_or_default());
+    is_quiet && load <= MAX_LOAD_PER_CORE * cores_and_runnable(&before).0
+}
+
+/// From the text of `/proc/loadavg`, rounded down.
+fn load_of_last_minute(averages: &str) -> usize {
+    averages.split('.').next().and_then(|whole| whole.parse().ok()).unwrap_or_default()
 }
 
 fn read_stat() -> String {
@@ -234,6 +246,7 @@ mod tests {
         assert_eq!(cores_and_runnable(""), (0, 0));
         assert_eq!(unused_percent("cpu  10 10 10 10\ncpu0 1 1", "cpu  110 60 50 20\ncpu0 9 9"), 30);
         assert_eq!(unused_percent("", ""), 0);
+        assert_eq!(load_of_last_minute("47.93 3.10 0.50 52/900 1234\n"), 47);
     }
 
     #[test]

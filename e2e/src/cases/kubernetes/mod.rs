@@ -181,7 +181,11 @@ pub(crate) fn cases() -> Vec<TestCase> {
             .needs([GO, Prerequisite::Conda(vault::VAULT)])
             .needs_programs(&[apt::PIP]),
         case(USUAL, "leaked-ca", COMBINED_PODS, leaked_ca::run),
-        case(USUAL, "after-rotation/combined", COMBINED_PODS, after_rotation::combined),
+        // It judges the first verdict, for which the nodes must respond in time.
+        TestCase {
+            weight: WHOLE_MACHINE,
+            ..case(USUAL, "after-rotation/combined", COMBINED_PODS, after_rotation::combined)
+        },
         case(USUAL, "after-rotation/dedicated", signer::PODS, after_rotation::dedicated),
         case(REAL_DELAYS, "ca-changes/signer", COMBINED_PODS, ca_changes::of_signer).needs([GO]),
         case(REAL_DELAYS, "ca-changes/requests", COMBINED_PODS, ca_changes::of_requests).needs([GO]),
