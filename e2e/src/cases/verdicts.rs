@@ -23,6 +23,9 @@ const SPEC: ClusterSpec = ClusterSpec::new("4.4.0", NodeLayout::Combined);
 /// Longer than the test's client waits, so a request fails if the agent uses up the time.
 const WAITING: &str = "/v1/safe-to-stop?wait=30s";
 
+/// A round of queries takes up to this long. One that began before a crash cannot know of it.
+const ROUND_TIME: Duration = Duration::from_secs(1);
+
 const PARTITIONS: usize = 502;
 
 /// This key belongs to partition 1, which a sample of every second partition would miss.
@@ -150,7 +153,11 @@ fn five_nodes(context: &CaseContext<'_>) -> Result<()> {
     })?;
 
     let verdict = context.eventually("demo-3 crashes while a caller waits", || {
-        verdict_with_late_agent(&mut cluster, |cluster| cluster.node_mut("demo-3")?.kafka.kill())
+        verdict_with_late_agent(&mut cluster, |cluster| {
+            cluster.node_mut("demo-3")?.kafka.kill()?;
+            wait::pause(ROUND_TIME);
+            Ok(())
+        })
     })?;
     context.note(&verdict.body);
     context.verify("that caller is refused", verdict.status == 503 && verdict.body.contains("\"message\": \"Quorum"))
