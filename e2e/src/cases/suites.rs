@@ -63,8 +63,14 @@ const PACKAGING: &[&str] = &[
     "install/",
 ];
 
-const BENCHMARKS: &[&str] =
-    &["bench/", "build/benchmarks", "kubernetes/attacked", "kubernetes/fleet", "kubernetes/hundred-brokers"];
+const BENCHMARKS: &[&str] = &[
+    "bench/",
+    "build/benchmarks",
+    "kubernetes/after-rotation/",
+    "kubernetes/attacked",
+    "kubernetes/fleet",
+    "kubernetes/hundred-brokers",
+];
 
 /// `source/tests` has the same simulations with fewer seeds. The others run only programs that do not change: earlier
 /// releases of Kafka.

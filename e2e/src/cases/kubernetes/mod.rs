@@ -181,12 +181,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
             .needs([GO, Prerequisite::Conda(vault::VAULT)])
             .needs_programs(&[apt::PIP]),
         case(USUAL, "leaked-ca", COMBINED_PODS, leaked_ca::run),
-        // It judges the first verdict, for which the nodes must respond in time.
+        // They judge the first verdict, for which each handshake must take less than a second.
         TestCase {
             weight: WHOLE_MACHINE,
-            ..case(USUAL, "after-rotation/combined", COMBINED_PODS, after_rotation::combined)
+            ..case(measured(USUAL), "after-rotation/combined", COMBINED_PODS, after_rotation::combined)
         },
-        case(USUAL, "after-rotation/dedicated", signer::PODS, after_rotation::dedicated),
+        case(measured(USUAL), "after-rotation/dedicated", signer::PODS, after_rotation::dedicated),
         case(REAL_DELAYS, "ca-changes/signer", COMBINED_PODS, ca_changes::of_signer).needs([GO]),
         case(REAL_DELAYS, "ca-changes/requests", COMBINED_PODS, ca_changes::of_requests).needs([GO]),
         case(REAL_DELAYS, "ca-changes/secret", COMBINED_PODS, ca_changes::of_secret).needs([GO]),
