@@ -24,14 +24,21 @@ pub(crate) struct RightsObservation<'a> {
 pub(crate) struct RightsPlan<'a> {
     pub new_records: Vec<RightRecord<'a>>,
     pub new_acls: Vec<Acl<'a>>,
-    pub old_acls: Vec<Acl<'a>>,
-    pub old_records: Vec<RightRecord<'a>>,
+    pub withdrawals: Vec<Withdrawal<'a>>,
     /// The indexes of the entries that lack something.
     incomplete_entries: BTreeSet<usize>,
     /// Those whose removal would delete ACLs that were made by hand.
     pub taking_over: BTreeSet<usize>,
     /// Those with a right that a DENY defeats.
     pub denied: BTreeSet<usize>,
+}
+
+/// The ACLs and then the records of a few rights. The next plan repeats each deletion that still has its record, so a
+/// long change would never end if all records came last.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Withdrawal<'a> {
+    pub acls: Vec<Acl<'a>>,
+    pub records: Vec<RightRecord<'a>>,
 }
 
 pub(crate) type RightRecord<'a> = (RecordKind, &'a ClientRight);
@@ -45,6 +52,9 @@ struct WantedAcl<'a> {
 }
 
 const MAX_NAMED_ENTRIES: usize = 5;
+
+/// They take a few requests.
+const RIGHTS_PER_WITHDRAWAL: usize = 20;
 
 impl<'a> RightsObservation<'a> {
     pub(crate) fn new(wanted: &'a ClientRights) -> Self {
@@ -105,14 +115,18 @@ impl<'a> RightsObservation<'a> {
             }
         }
 
-        for (kind, right) in &self.other_records {
-            // Rights can share an ACL. Those of a right with `keepAcls` are still wanted too.
-            if *kind == RecordKind::Granted {
-                plan.old_acls.extend(acls_of(right).filter(|acl| self.position(*acl).is_none()));
-            }
-            plan.old_records.push((*kind, right));
-        }
+        let mut old_records = Vec::from_iter(self.other_records.iter().map(|(kind, right)| (*kind, right)));
+        old_records.sort_by_key(|(_, right)| *right);
+        let by_right = Vec::from_iter(old_records.chunk_by(|(_, one), (_, next)| one == next));
+        plan.withdrawals = by_right.chunks(RIGHTS_PER_WITHDRAWAL).map(|some| self.withdrawal(some.concat())).collect();
         plan
+    }
+
+    fn withdrawal<'r>(&self, records: Vec<RightRecord<'r>>) -> Withdrawal<'r> {
+        let granted = records.iter().filter(|(kind, _)| *kind == RecordKind::Granted);
+        // Rights can share an ACL. Those of a right with `keepAcls` are still wanted too.
+        let acls = granted.flat_map(|(_, right)| acls_of(right)).filter(|acl| self.position(*acl).is_none());
+        Withdrawal { acls: acls.collect(), records }
     }
 
     fn has_acl(&self, right: &ClientRight, is_meant: fn(&WantedAcl<'_>) -> bool) -> bool {
@@ -139,9 +153,10 @@ impl RightsPlan<'_> {
             parts.push("take over ACLs that were made by hand".to_owned());
         }
 
-        if !self.old_records.is_empty() {
-            let rights = pluralize(BTreeSet::from_iter(self.old_records.iter().map(|(_, right)| right)).len(), "right");
-            parts.push(if self.old_acls.is_empty() {
+        if !self.withdrawals.is_empty() {
+            let records = self.withdrawals.iter().flat_map(|step| &step.records);
+            let rights = pluralize(BTreeSet::from_iter(records.map(|(_, right)| right)).len(), "right");
+            parts.push(if self.withdrawals.iter().all(|step| step.acls.is_empty()) {
                 format!("stop managing {rights}")
             } else {
                 format!("withdraw {rights}")
@@ -219,13 +234,35 @@ mod tests {
         kafka.iter().filter(|acl| only.is_none_or(|only| only == acl.resource)).for_each(|acl| observation.add(*acl));
         let plan = observation.plan();
         let created = [record_acls(&plan.new_records), plan.new_acls.clone()].concat();
-        let deleted = [plan.old_acls.clone(), record_acls(&plan.old_records)].concat();
+        let deleted = plan.withdrawals.iter().flat_map(|step| [step.acls.clone(), record_acls(&step.records)].concat());
+        let deleted = Vec::from_iter(deleted);
         assert_eq!(plan.summary().is_none(), created.is_empty() && deleted.is_empty());
         kafka.extend(created.iter().take(limit).copied().map(leaked));
         for acl in deleted.iter().take(limit.saturating_sub(created.len())) {
             kafka.remove(&leaked(*acl));
         }
         limit.min(created.len() + deleted.len())
+    }
+
+    #[test]
+    fn withdrawal_ends_although_each_round_is_cut_short() {
+        let entry = |index| {
+            let right =
+                ClientRight { principal: format!("User:{index}"), kind: RightKind::Produce, pattern: "a".to_owned() };
+            (right, RightEntry { index, keeps_acls: false })
+        };
+        let mut kafka = Acls::new();
+        apply(
+            &mut kafka,
+            &ClientRights { entries: (0..200).map(entry).collect(), ..ClientRights::default() },
+            usize::MAX,
+        );
+
+        while !kafka.is_empty() {
+            let before = kafka.len();
+            apply(&mut kafka, &ClientRights::default(), 100);
+            assert!(kafka.len() < before, "{before} ACLs stay");
+        }
     }
 
     #[test]

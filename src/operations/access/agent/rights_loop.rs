@@ -171,9 +171,9 @@ async fn apply(connection: &mut KafkaConnection, plan: &RightsPlan<'_>) -> Resul
     }
     connection.create_acls(&plan.new_acls).await?;
 
-    connection.delete_acls(&plan.old_acls).await?;
-    for records in plan.old_records.chunks(RECORDS_PER_STEP) {
-        connection.delete_acls(&as_acls(&with_principals(records))).await?;
+    for withdrawal in &plan.withdrawals {
+        connection.delete_acls(&withdrawal.acls).await?;
+        connection.delete_acls(&as_acls(&with_principals(&withdrawal.records))).await?;
     }
     Ok(())
 }
