@@ -85,11 +85,16 @@ impl PeerLink {
 }
 
 impl PeerLinks {
-    /// The links as they would be if these peers responded to all agents.
+    /// The links as they would be if these peers responded to all agents. The timeouts of other agents end too: they can
+    /// be seconds old, and those agents try again.
     pub(crate) fn with_reached(&self, peers: &BTreeSet<NodeId>) -> Self {
         let mut links = self.clone();
         let all = links.own.values_mut().chain(links.of_peers.values_mut().flatten());
         all.filter(|link| peers.contains(&link.node_id)).for_each(|link| link.failure = None);
+
+        for reported in links.of_peers.values_mut() {
+            reported.retain(|link| !link.has_reason(&[Reason::PeerNotResponding]));
+        }
         links
     }
 

@@ -307,6 +307,26 @@ fn caller_waits_only_for_what_can_change_the_verdict() {
 }
 
 #[test]
+fn caller_waits_for_the_end_of_a_timeout_that_only_another_agent_reports() {
+    let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
+    evaluator.partitions = Some(in_sync(&[101, 102, 103]));
+    let progress = ProgressState { result: Settled, ..ProgressState::default() };
+
+    for (reason, fails_here_too, want) in [
+        (Reason::PeerNotResponding, false, true),
+        (Reason::PeerNotResponding, true, false),
+        (Reason::PeerUnreachable, false, false),
+    ] {
+        let own = fails_here_too.then(|| (node(103), failed_link(103, reason))).into_iter().collect();
+        let links = PeerLinks { own, of_peers: [(node(102), vec![failed_link(103, reason)])].into() };
+        let inputs = StopInputs { links: &links, progress: &progress, ..stop_inputs(&evaluator) };
+
+        assert_eq!(reasons(&inputs).0, ["PartitionsAtMinIsr"], "{reason}");
+        assert_eq!(inputs.is_undecided(&[].into()), want, "{reason} {fails_here_too}");
+    }
+}
+
+#[test]
 fn provisional_result_is_safe_only_when_the_wait_is_over() {
     let mut evaluator = observed(node_config(101), &quorum(QuorumState::Healthy, 99, "lcc"));
     evaluator.partitions = Some(in_sync(&[101, 102, 103]));
