@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
-use crate::cluster::{Cluster, PoolVariables, PropertyLine, VariableLines, decides_fate_of_records};
+use crate::cluster::{Cluster, PoolVariables, PropertyLine, PropertyOrigin, VariableLines, decides_fate_of_records};
 use crate::inject::variable_lines;
 use crate::kubernetes::{
     ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, RETENTION_VALUES_ANNOTATION, TENANT_PAGE_SIZE, annotation,
@@ -93,7 +93,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
                 _ => continue,
             };
             let lines = validation::pool_variables(&set, new_map, cluster);
-            let [stored, next] = [lines.stored, lines.next].map(within_limit);
+            let announced = validation::announced_variables(new_map, name);
+            let [stored, next] = [lines.stored, lines.next].map(|lines| within_limit(lines, &announced));
             variables.insert(name.to_owned(), VariableLines { stored, next, ..lines });
         }
         Ok(variables)
@@ -134,7 +135,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
                 Err(error) if error.is_not_found() => None,
                 result => result.map_err(|error| unreadable(format!("pod {name}"), &error))?,
             };
-            variables.extend(pod.map(|pod| within_limit(variable_lines(&pod, cluster))));
+            variables.extend(pod.map(|pod| within_limit(variable_lines(&pod, cluster), &[])));
         }
         Ok(variables)
     }
@@ -157,12 +158,15 @@ pub(super) fn unreadable(object: impl Display, error: &dyn std::error::Error) ->
     InjectionRefusal::new(Reason::SettingsUnreadable, format!("{object} cannot be read: {}", error_chain(error)))
 }
 
-/// Omits the lines that exceed [`MAX_VARIABLE_BYTES`]. Those for records have that room for themselves.
-fn within_limit(mut lines: Vec<PropertyLine>) -> Vec<PropertyLine> {
+/// Omits the lines that exceed [`MAX_VARIABLE_BYTES`]. Those for records have that room for themselves, with the
+/// `announced` variables, which may be misspelt.
+fn within_limit(mut lines: Vec<PropertyLine>, announced: &[&str]) -> Vec<PropertyLine> {
     let mut for_records = MAX_VARIABLE_BYTES;
     let mut for_others = MAX_VARIABLE_BYTES;
     lines.retain(|line| {
-        let room = if decides_fate_of_records(&line.key) { &mut for_records } else { &mut for_others };
+        let is_announced =
+            matches!(&line.origin, PropertyOrigin::Environment(name) if announced.contains(&name.as_str()));
+        let room = if is_announced || decides_fate_of_records(&line.key) { &mut for_records } else { &mut for_others };
         let Some(left) = room.checked_sub(line.key.len() + line.value.len()) else { return false };
         *room = left;
         true

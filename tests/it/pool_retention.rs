@@ -96,6 +96,18 @@ async fn size_of_other_variables_changes_no_verdict() {
 }
 
 #[tokio::test]
+async fn misspelt_variable_of_a_large_pool_blocks_no_other_change() {
+    let pool = pool(&[("DAYS", "30")], 3);
+    pool.edit(STATEFUL_SET, |set| {
+        let env = set["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+        env.extend((0..1000).map(|number| json!({"name": format!("KAFKA_A_{number}"), "value": "12345"})));
+    });
+
+    let announced = ("events/KAFKA_LOG_RETENTION_DAYS", json!("30"));
+    commit_of_chart(&pool, ["", "num.partitions: 2"], Some(announced)).await.unwrap();
+}
+
+#[tokio::test]
 async fn stuck_rollout_permits_an_emergency_cut() {
     commit(&pool(&[], 1), CUT, "").await.unwrap();
 
