@@ -132,18 +132,8 @@ pub(crate) fn pool_refusals(
             refusals.chain(token_rules::token_defects(cluster.kafka_version, &checked.properties, is_new)).collect()
         }
         Some(Err(error)) => vec![refuse(&error.to_string())],
-        None => {
-            invalid_values(cluster, pool).iter().map(|message| refuse(&property_refusal(message).message)).collect()
-        }
+        None => Vec::new(),
     }
-}
-
-/// The one check that is cheap enough for any number of lines in the settings.
-fn invalid_values(cluster: &Cluster, pool: &Pool) -> Vec<String> {
-    let version = cluster.kafka_version;
-    let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
-    lines.retain(|line| version.is_known() && kafka::config_key(version, &line.key).is_some());
-    kafka_rules::rejected_properties(&lines, version, false)
 }
 
 /// Only the defects of its listeners for OAuth.
@@ -159,7 +149,7 @@ pub(crate) fn pool_token_defects(
     })
 }
 
-/// `None` if the pool has no node, or too many lines.
+/// Of too many lines, it checks only those that Kafka may read. `None` if these are too many too, or the pool has no node.
 fn check_pool(
     cluster: &Cluster,
     pool: &Pool,
@@ -169,6 +159,9 @@ fn check_pool(
 ) -> Option<Result<CheckedProperties, TemplateError>> {
     let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
     lines.extend(variable_lines);
+    if lines.len() > MAX_LINES_OUTSIDE_POD {
+        lines.retain(|line| kafka::may_read_key(&line.key));
+    }
     if lines.len() > MAX_LINES_OUTSIDE_POD {
         return None;
     }

@@ -44,6 +44,26 @@ async fn invalid_value_is_refused_after_any_number_of_other_lines() {
 }
 
 #[tokio::test]
+async fn keys_of_plug_ins_change_no_verdict() {
+    for count in [0, 254, 300] {
+        let others = String::from_iter((0..count).map(|number| format!("a.plugin.{number}: 1, ")));
+        for line in [
+            "listener.name.client.connections.max.reauth.ms: 1h",
+            "ssl.principal.mapping.rules: garbage",
+            "replica.fetch.wait.max.ms: 60000",
+        ] {
+            assert_refused(&all(&others), &all(&format!("{others}{line}")), "init would refuse").await;
+        }
+
+        let invalid = format!("{others}message.max.bytes: 10MB");
+        let overridden =
+            |more| format!("properties: {{all: {{{invalid}}}, combined: {{message.max.bytes: 1000000, {more}}}}}");
+        commit(&overridden(""), &overridden("num.partitions: 2")).await.unwrap();
+        assert_refused(&overridden(""), &all(&invalid), "10MB").await;
+    }
+}
+
+#[tokio::test]
 async fn only_an_added_invalid_value_is_refused() {
     let size = "message.max.bytes: 10MB";
     let both = format!("{size}, log.retention.bytes: 100Gi");

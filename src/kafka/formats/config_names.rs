@@ -155,6 +155,13 @@ pub fn is_key_of_any_release(key: &str) -> bool {
     definitions(key).next().is_some()
 }
 
+/// Whether some release may read this key. Unlike [`config_line_effect`], it looks for no similar one.
+pub fn may_read_key(key: &str) -> bool {
+    key.starts_with("listener.name.")
+        || READ_ELSEWHERE.iter().any(|prefix| key.starts_with(prefix))
+        || is_key_of_any_release(key)
+}
+
 /// The definition of a key, which may have the prefix of a listener and that of a SASL mechanism.
 pub fn config_key(version: KafkaVersion, key: &str) -> Option<ConfigKey> {
     let defined = |name| definitions(name).find(|key| key.is_defined_in(version));
