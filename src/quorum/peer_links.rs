@@ -85,8 +85,8 @@ impl PeerLink {
 }
 
 impl PeerLinks {
-    /// The links as they would be if these peers responded to all agents. So do those that only gave another agent no
-    /// response: its report can be seconds old, and it tries again.
+    /// The links as they would be if these peers responded to all agents, and without the reports of other agents that a
+    /// peer does not respond. Such a report can be seconds old, and its agent tries again.
     pub(crate) fn with_reached(&self, peers: &BTreeSet<NodeId>) -> Self {
         let mut links = self.clone();
         let all = links.own.values_mut().chain(links.of_peers.values_mut().flatten());
