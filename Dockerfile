@@ -1,5 +1,5 @@
 # Compiles kraftlet's image from the source, on any machine with Docker or Podman:
-#   docker build -t docker.io/library/kraftlet:0.10.0 .
+#   docker build -t docker.io/library/kraftlet:0.11.0 .
 # With buildx or Podman, --platform selects linux/amd64, linux/arm64 or both. That needs no emulation.
 # The last stage equals images/Dockerfile, which packs a binary that is built already.
 
@@ -30,7 +30,7 @@ RUN set -e; \
     cp "$binary" images/ssl-engine/ssl-engine.jar /built
 
 FROM scratch
-ARG VERSION=0.10.0
+ARG VERSION=0.11.0
 COPY --from=build /built/kraftlet /kraftlet
 # The binary has the jar too. This copy is for manifests and image builds that name its path.
 COPY --from=build /built/ssl-engine.jar /usr/share/kraftlet/ssl-engine.jar

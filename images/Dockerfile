@@ -1,6 +1,6 @@
 # Packs a static binary, images/ssl-engine/ssl-engine.jar and the files of images/jmx-exporter.sh from a FOLDER. images/build.sh reads
 # this file, and needs no container daemon. The Dockerfile in the root folder also compiles the binary.
-# docker build -f images/Dockerfile --build-arg VERSION=0.10.0 FOLDER
+# docker build -f images/Dockerfile --build-arg VERSION=0.11.0 FOLDER
 FROM scratch
 ARG VERSION
 COPY kraftlet /kraftlet

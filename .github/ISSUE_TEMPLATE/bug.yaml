@@ -38,6 +38,6 @@ body:
     attributes:
       label: Versions
       description: kraftlet (`kraftlet --version`), Kafka and its image, Kubernetes
-      placeholder: kraftlet 0.10.0, apache/kafka:4.4.0, Kubernetes 1.37.2
+      placeholder: kraftlet 0.11.0, apache/kafka:4.4.0, Kubernetes 1.37.2
     validations:
       required: true

@@ -1,5 +1,5 @@
 # The image of webhook and signer, which the webhook also adds to the pods of Kafka and of applications.
-# It is a reference such as registry.example.com/kraftlet:0.10.0, or a map with any of registry, repository, tag, digest and pullPolicy.
+# It is a reference such as registry.example.com/kraftlet:0.11.0, or a map with any of registry, repository, tag, digest and pullPolicy.
 # The default is in Chart.yaml. The pullPolicy is that of webhook and signer.
 image:
 

@@ -97,7 +97,7 @@ fn pods_that_could_not_start_without_the_mark_are_not_stopped() {
     // The webhook would restore the mark before it admits the next pod.
     check(&proxied, "restart --dry-run", 0, "");
     proxied.objects.edit(STATEFUL_SET, |set| {
-        set["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/injected"] = json!("0.10.0");
+        set["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/injected"] = json!(env!("CARGO_PKG_VERSION"));
     });
     for line in ["stop events --confirm", "restart"] {
         check(&proxied, line, 2, "[ClusterNotMarkedFormed]");

@@ -81,7 +81,7 @@ spec:
             kraftlet.dev/component: signer
       containers:
       - name: signer
-        image: "kraftlet:0.10.0"
+        image: "kraftlet:0.11.0"
         readinessProbe:
           httpGet: {path: /readyz, port: https, scheme: HTTPS}
           periodSeconds: 2

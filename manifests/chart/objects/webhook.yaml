@@ -83,7 +83,7 @@ spec:
             kraftlet.dev/component: webhook
       containers:
       - name: webhook
-        image: "kraftlet:0.10.0"
+        image: "kraftlet:0.11.0"
         readinessProbe:
           httpGet: {path: /readyz, port: https, scheme: HTTPS}
           periodSeconds: 2
@@ -105,7 +105,7 @@ spec:
         env:
         # The image that is injected into pods: the same as the image of this container.
         - name: KRAFTLET_IMAGE
-          value: "kraftlet:0.10.0"
+          value: "kraftlet:0.11.0"
         ports:
         - name: https
           containerPort: 9443

@@ -10,12 +10,12 @@ spec:
   source:
     repoURL: https://git.example.com/platform/kraftlet.git
     # The tag or commit from which the image below was built; change them together.
-    targetRevision: v0.10.0
+    targetRevision: v0.11.0
     path: manifests/chart
     helm:
       releaseName: kraftlet
       valuesObject:
-        image: registry.example.com/kraftlet:0.10.0
+        image: registry.example.com/kraftlet:0.11.0
         # With Argo CD, the chart cannot see that kraftlet-system has no CAs of the first release.
         migrateCas: false
         webhook:

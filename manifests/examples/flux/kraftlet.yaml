@@ -9,7 +9,7 @@ spec:
   interval: 5m
   url: https://git.example.com/platform/kraftlet.git
   # The revision from which the image below was built; change them together. For a commit, write {commit: SHA}.
-  ref: {tag: v0.10.0}
+  ref: {tag: v0.11.0}
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease
@@ -30,4 +30,4 @@ spec:
   install:
     createNamespace: true
   values:
-    image: registry.example.com/kraftlet:0.10.0
+    image: registry.example.com/kraftlet:0.11.0

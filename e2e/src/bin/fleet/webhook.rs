@@ -38,7 +38,7 @@ const SIGNER_CA: &str = concat!(
 /// Runs the webhook, which reads the settings from the simulated API server.
 pub(crate) async fn serve() -> Result<()> {
     let api = server_process::simulated_api(api_response);
-    let config = InjectionConfig { image: "kraftlet:0.10.0".to_owned(), signer_ca: Some(SIGNER_CA.to_owned()) };
+    let config = InjectionConfig { image: "kraftlet:0.11.0".to_owned(), signer_ca: Some(SIGNER_CA.to_owned()) };
     let webhook = Arc::new(Webhook::new(api.clone(), config));
     let store = server_process::ca_store(&api)?;
     server_process::serve(&store, BOUNDS, move |request| Arc::clone(&webhook).handle(request)).await

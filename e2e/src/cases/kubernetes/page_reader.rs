@@ -25,8 +25,8 @@ use crate::testbed::programs::write_script;
 
 /// The images of the test cluster, and their names in the pages.
 const IMAGES: [(&str, &str); 3] = [
-    ("localhost/kraftlet:test", "docker.io/library/kraftlet:0.10.0"),
-    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.10.0"),
+    ("localhost/kraftlet:test", "docker.io/library/kraftlet:0.11.0"),
+    ("localhost/kraftlet:test", "registry.example.com/kraftlet:0.11.0"),
     ("localhost/apache/kafka:4.4.0", "docker.io/apache/kafka:4.4.0"),
 ];
 
