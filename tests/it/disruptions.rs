@@ -308,8 +308,8 @@ async fn pod_stays_if_its_agent_knows_that_init_refuses() {
 #[tokio::test]
 async fn old_agent_that_lacks_a_key_may_be_replaced() {
     for (version, cause, is_refused) in [
-        ("0.9.0", "unknown key `manage`", false),
-        ("0.9.0", "they are for node 7", true),
+        ("0.10.0", "unknown key `manage`", false),
+        ("0.10.0", "they are for node 7", true),
         (env!("CARGO_PKG_VERSION"), "unknown key `manage`", true),
         ("", "unknown key `manage`", true),
     ] {

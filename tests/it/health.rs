@@ -202,7 +202,7 @@ fn other_pods_get_counts_and_no_names() {
 
     let status = send_from_proxy(agent.read, &request("GET", "/v1/status", "", ""));
     let status = health::parse_status(status.split_once("\r\n\r\n").unwrap().1.as_bytes()).unwrap();
-    assert!(health::is_refusal_of_newer_key("0.9.0", status.conditions[1].message.as_str()));
+    assert!(health::is_refusal_of_newer_key("0.10.0", status.conditions[1].message.as_str()));
 }
 
 #[test]

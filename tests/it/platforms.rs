@@ -263,7 +263,7 @@ fn only_the_server_loads_the_jmx_exporter() {
 
 #[test]
 fn earlier_agent_is_replaced_by_one_that_configures_the_log() {
-    let earlier = fs::read_to_string("tests/fixtures/inject/releases/managed.0.9.0.yaml").unwrap();
+    let earlier = fs::read_to_string("tests/fixtures/inject/releases/managed.0.10.0.yaml").unwrap();
     let earlier = earlier.replace("demo", "events");
     let by_webhook = admitted(&template(&earlier), &earlier).0.to_string();
     for result in [run(&["inject"], &earlier).0, by_webhook] {

@@ -18,7 +18,7 @@ fn fixture(name: &str) -> String {
 
 /// Each manifest, with its injection by the last release.
 fn released_injections() -> Vec<(String, String)> {
-    ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.0.9.0")))).into()
+    ["managed", "attach"].map(|name| (fixture(name), fixture(&format!("{name}.0.10.0")))).into()
 }
 
 /// The template after the webhook has admitted a pod of it, and the warnings. `manifest` has the settings.
@@ -90,10 +90,10 @@ fn webhook_replaces_an_earlier_injection_with_its_image() {
 fn hook_and_arguments_change_only_with_the_image() {
     let manifest = fixture("managed");
     let fresh = template(&injected(&manifest));
-    let mut other_hook = with_version(&fixture("managed.0.9.0"), VERSION);
+    let mut other_hook = with_version(&fixture("managed.0.10.0"), VERSION);
     other_hook["spec"]["containers"][0]["lifecycle"]["preStop"] =
         json!({"exec": {"command": ["/call", "/v1/prestop"]}});
-    let mut other_arguments = with_version(&fixture("managed.0.9.0"), VERSION);
+    let mut other_arguments = with_version(&fixture("managed.0.10.0"), VERSION);
     other_arguments["spec"]["initContainers"][0]["args"] = json!(["prepare"]);
     for other_build in [other_hook, other_arguments] {
         assert_eq!(admitted(&other_build, &manifest).0, fresh);
@@ -154,7 +154,7 @@ fn additions_of_the_user_are_kept_in_their_order() {
         text
     };
     let want = template(&add(&injected(&fixture("managed"))));
-    let changed = add(&fixture("managed.0.9.0"));
+    let changed = add(&fixture("managed.0.10.0"));
     let again = injected(&changed);
     assert_eq!(template(&again), want);
     assert!(again.contains("name: kraftlet # ours\n"), "{again}");
@@ -201,7 +201,7 @@ fn signer_ca_remains_if_no_other_is_given() {
 #[test]
 fn injected_stateful_set_gets_no_policy() {
     let inputs = ManifestInputs::default();
-    let (changes, warnings) = inject::plan_policies(&[&fixture("managed.0.9.0")], &inputs).remove(0).unwrap();
+    let (changes, warnings) = inject::plan_policies(&[&fixture("managed.0.10.0")], &inputs).remove(0).unwrap();
     assert!(changes.is_empty() && warnings.concat().contains("no policy is created"), "{warnings:?}");
 }
 

@@ -24,7 +24,7 @@ const EXAMPLES: [&[&str]; 4] = [
     &["manifests/examples/combined/settings.yaml", "manifests/examples/combined/kafka.yaml"],
     &["manifests/examples/dedicated/settings.yaml", "manifests/examples/dedicated/kafka.yaml"],
     &["manifests/examples/attach/kafka.yaml"],
-    &["tests/fixtures/inject/releases/managed.0.9.0.yaml"],
+    &["tests/fixtures/inject/releases/managed.0.10.0.yaml"],
 ];
 
 const FORMS_PER_EXAMPLE: usize = 16;

@@ -37,7 +37,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         .needs([Prerequisite::Root])
         .needs_programs(&[apt::STRACE]),
         cargo_case("source/signer-rollback", |context| {
-            let earlier = EarlierRelease::build(&context.testbed.cache, "c907f84f", &context.folder.join("build.log"))?;
+            let earlier = EarlierRelease::build(&context.testbed.cache, "228caaeb", &context.folder.join("build.log"))?;
             let mut tests = cargo(&["test", "--workspace", "--test", "it", "signer_cas::sequences"]);
             context.run(tests.env("KRAFTLET_EARLIER_BINARY", earlier.kraftlet))
         })

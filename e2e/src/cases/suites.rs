@@ -16,7 +16,7 @@ const DEFAULT: &[&str] = &[
 /// Lints, oracles, and what users do in pods.
 const GATE: &[&str] = &[
     "kubernetes/journey/",
-    "kubernetes/upgrade-from-release/c907f84",
+    "kubernetes/upgrade-from-release/228caae",
     "kubernetes/undo/helm-4",
     "kubernetes/own-statefulset/new",
     "source/tests-with-privileges",

@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn key_of_a_newer_release_needs_and_permits_a_restart() {
-        for (version, is_refused) in [("0.9.0", false), (env!("CARGO_PKG_VERSION"), true)] {
+        for (version, is_refused) in [("0.10.0", false), (env!("CARGO_PKG_VERSION"), true)] {
             let mut snapshot = full_snapshot();
             snapshot.set_changed_keys(None);
             snapshot.channels.clear();

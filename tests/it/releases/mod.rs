@@ -60,6 +60,6 @@ fn this_build_can_be_recorded() {
         Err(_) => temporary.path().join("record"),
     };
     fs::create_dir(&record).expect("the record of a release is never overwritten");
-    record::write(&record, &SURFACE, &records_folder().join("0.9.0"));
+    record::write(&record, &SURFACE, &records_folder().join("0.10.0"));
     assert_eq!(breaks(&record), BTreeSet::new());
 }

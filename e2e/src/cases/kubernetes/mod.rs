@@ -101,7 +101,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     };
     let commits = |name, body| case(USUAL, name, &[], body).needs([GO, Prerequisite::Conda(HELM_4)]);
     let latest_upgrade =
-        before_installation(USUAL, "upgrade-from-release/c907f84", COMBINED_PODS, upgrade::from_c907f84);
+        before_installation(USUAL, "upgrade-from-release/228caae", COMBINED_PODS, upgrade::from_228caae);
 
     vec![
         // The gate's pods run alone, so that its result does not depend on how a machine shares its CPU time.

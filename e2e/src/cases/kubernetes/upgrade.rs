@@ -30,9 +30,9 @@ const REVOKED_SERIALS: [&str; 2] = ["1111222233334444", "5555666677778888"];
 const CA_NAMESPACE: &str = "kraftlet-ca";
 
 /// Follows the guide and its rollback, in a cluster with ACLs and with dynamic configs of the old agents and of a person.
-pub(super) fn from_c907f84(kafka: &mut KafkaPods<'_>) -> Result<()> {
+pub(super) fn from_228caae(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
-    let ca = start_with_revocation(kafka, &reader, "c907f84f")?;
+    let ca = start_with_revocation(kafka, &reader, "228caaeb")?;
     let state = use_live_properties(kafka, &reader)?;
 
     reader.follow(&format!("{GUIDE}#2. Upgrade webhook and signer"))?;
@@ -53,7 +53,7 @@ pub(super) fn from_c907f84(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let ca = begin_second_own_ca(kafka)?;
     let template = || kafka.field("statefulset", "events", "{.metadata.uid} {.spec.template}");
     let new_template = template()?;
-    reader.follow(&format!("{GUIDE}#Back to 0.9.0"))?;
+    reader.follow(&format!("{GUIDE}#Back to 0.10.0"))?;
     kafka.context.verify("a change between the two charts restarts no pod", template()? == new_template)?;
 
     reader.follow_text(&start_of_earlier_release()?)?;
