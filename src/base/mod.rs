@@ -25,6 +25,6 @@ pub use lock::lock;
 pub use named_enum::NamedEnum;
 pub(crate) use named_enum::named_enum;
 pub use reasons::Reason;
-pub use release::{OLDEST_SUPPORTED_RELEASE, compare_with_own_release, is_supported_release};
+pub use release::compare_with_own_release;
 pub use reported_error::{ReportedError, check_size};
 pub use text_file::{EncodingError, decode_text};

@@ -2,14 +2,6 @@
 
 use std::cmp::Ordering;
 
-/// The first release with whose agents this one works.
-pub const OLDEST_SUPPORTED_RELEASE: &str = "0.9.0";
-
-/// A version without a number is not supported.
-pub fn is_supported_release(version: &str) -> bool {
-    numbers(version) >= numbers(OLDEST_SUPPORTED_RELEASE)
-}
-
 /// How a version of kraftlet compares with that of this binary; `None` if it has no number.
 pub fn compare_with_own_release(version: &str) -> Option<Ordering> {
     let other = numbers(version);

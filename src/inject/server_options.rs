@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster;
-use crate::cluster::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION};
+use crate::cluster::ALLOWED_URLS_FILE;
 use crate::kubernetes::{has_named, position_of_named, text};
 use crate::manifest::{KafkaContainer, PatchOperation};
 
@@ -182,8 +182,6 @@ fn injected_options<'a>(kafka: &KafkaContainer<'a>, run_folder: &str) -> Option<
     let is_injected = options.iter().all(|option| {
         [DNS_CACHE_OPTION, MEMORY_OPTION].contains(option)
             || *option == argument_file(run_folder)
-            // Manifests that 0.9.0 has injected have it.
-            || option.starts_with(ALLOWED_URLS_OPTION)
             || (may_be_moved && is_exporter(option))
     });
     is_injected.then_some(options)

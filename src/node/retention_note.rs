@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::DiskStep;
 use crate::base::{Finding, HasReason, Reason, disk, error_chain};
 use crate::cluster::{
-    FallOccasion, PropertyLine, PropertyOrigin, Retention, ServerProperties, WantedProperties, keeps_less,
-    read_no_follow, retention_falls, retentions,
+    FallOccasion, PropertyLine, PropertyOrigin, Retention, ServerProperties, WantedProperties, read_no_follow,
+    retention_falls, retentions,
 };
 use crate::kafka::ClusterId;
 use crate::node::inputs::NodeInputs;
@@ -32,7 +32,8 @@ pub struct RetentionNote {
 struct StoredRetention {
     format_version: u32,
     cluster_id: ClusterId,
-    /// The lines in use that keep more than Kafka's default. Format 1 has only these.
+    /// The properties of format 1, which has no `lines`. It is written empty, because 0.10.0 requires the key.
+    #[serde(default)]
     properties: BTreeMap<String, String>,
     /// The lines in use and those that they hide.
     lines: Option<Vec<StoredLine>>,
@@ -125,11 +126,10 @@ impl RetentionNote {
     }
 
     fn stored(&self, retentions: &[Retention<'_>]) -> StoredRetention {
-        let longer = retentions.iter().filter(|one| keeps_less(one.key, one.default, &one.value()));
         StoredRetention {
             format_version: FORMAT_VERSION,
             cluster_id: self.cluster_id.clone(),
-            properties: longer.filter_map(|one| one.line).map(|line| (line.key.clone(), line.value.clone())).collect(),
+            properties: BTreeMap::new(),
             lines: Some(retentions.iter().flat_map(|one| one.lines()).map(StoredLine::of).collect()),
             other_roles: retentions.iter().flat_map(|one| one.lines_of_other_roles()).map(StoredLine::of).collect(),
         }

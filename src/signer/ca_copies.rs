@@ -95,7 +95,7 @@ impl CaCopies {
 
         let mut copy = match stored {
             Some(stored) if self.is_restored_over_first_ca(owner, &stored) => stored,
-            Some(stored) if is_current(&stored, &input, published, known) => without_withdrawn_cas(stored, published),
+            Some(stored) if is_current(&stored, &input, published, known) => stored,
             outdated => {
                 self.forget_deleted_keys(owner, input.as_ref().ok()).await?;
                 let mut copy = match (self.copy_from_memory(owner, published, known), &outdated) {
@@ -294,14 +294,4 @@ fn needs_confirmation(copy: &CaSecret, input: &CaInput, known: &[CaRevision]) ->
     let (Ok(issuer), Ok(input)) = (state::parse_ca_secret(copy), input) else { return false };
     let later = Vec::from_iter(known.iter().filter(|revision| revision.is_later_than(&issuer)));
     !later.is_empty() && !later.iter().any(|revision| revision.has_anchors_of(input))
-}
-
-/// After a rollback, an earlier signer publishes only what the user's Secret has. That ends the last stage.
-fn without_withdrawn_cas(copy: CaSecret, published: Option<&PublishedTrust>) -> CaSecret {
-    let old = state::old_anchors(&copy).unwrap_or_default();
-    let all = copy.certificates(CaList::Anchors).unwrap_or_default();
-    if old.is_empty() || published.is_none_or(|published| published.has_any_of(&old) || !published.has_any_of(&all)) {
-        return copy;
-    }
-    copy.with_time(CaTime::OldUntil, SystemTime::UNIX_EPOCH)
 }

@@ -187,17 +187,20 @@ fn live_change_is_noted_and_its_removal_is_not() {
         set_lines(&cluster, lines);
         wait_for(&format!("the note {want}"), || {
             let note: Value = serde_json::from_slice(&fs::read(cluster.path(NOTE)).ok()?).ok()?;
-            (note["properties"] == want).then_some(())
+            assert_eq!(note["properties"], json!({}), "0.10.0 cannot read a note without this key");
+            let lines = note["lines"].as_array()?.iter();
+            let noted = Value::from_iter(lines.map(|line| (line["key"].as_str().unwrap(), line["value"].clone())));
+            (noted == want).then_some(())
         });
     };
 
     // The key for offsets needs a restart.
-    let both = json!({"log.retention.ms": "-1", "log.cleanup.policy": "compact"});
+    let noted = |policy| json!({"log.retention.ms": "-1", "log.retention.hours": "24", "log.cleanup.policy": policy});
     commit(
         "log.retention.ms: -1, log.retention.hours: 24, log.cleanup.policy: compact, offsets.retention.minutes: 43200",
-        both,
+        noted("compact"),
     );
-    commit("log.retention.hours: 24, log.cleanup.policy: delete", json!({"log.retention.ms": "-1"}));
+    commit("log.retention.hours: 24, log.cleanup.policy: delete", noted("delete"));
 
     assert_exit(
         &cluster.run(&["explain"], &[POD_VARIABLE]),

@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use kraftlet::base::reporting::BoundedText;
 use kraftlet::health::AnchorSnapshot;
 use kraftlet::pki::{CertificateAuthority, KeyAlgorithm, certificate_pem, generate_key, random_serial};
 use kraftlet::state::{
@@ -41,7 +40,6 @@ pub(crate) fn cluster_of_signer() -> FakeCluster {
     for pod in ["events-0", "events-1"] {
         let mut snapshot = snapshot_of(&proxied, pod);
         snapshot.certificates[0].trust.anchors = vec![AnchorSnapshot::new(ca.certificate())];
-        snapshot.agent.version = BoundedText::new("0.9.0");
         set_agent_status(&proxied, &snapshot);
         let not_found = (404, json!({"reason": "PathNotFound", "message": "no such path"}));
         proxied.agents.lock().unwrap().get_mut(pod).unwrap().insert("/v1/clients", not_found);
@@ -75,35 +73,14 @@ fn dry_run_changes_nothing_and_names_what_is_unknown() {
 }
 
 #[test]
-fn agent_of_an_unsupported_release_is_refused_with_the_step() {
+fn agent_with_an_unreadable_status_holds_the_rotation() {
     let proxied = cluster_of_signer();
-    let secret = proxied.objects.get(SECRET);
-    let status = json!(snapshot_of(&proxied, "events-1"));
-    let set_version = |version: Value| {
-        let mut status = status.clone();
-        status["agent"]["version"] = version;
-        proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/status", (200, status));
-    };
-    for (version, want) in [
-        (json!("0.8.0"), "events-1 has the agent 0.8.0; want 0.9.0 or later"),
-        (json!("unknown"), "events-1 has the agent unknown"),
-        (json!([]), "events-1 has an agent whose status cannot be read"),
-    ] {
-        let step = if version.is_string() { "kubectl kraftlet restart --cluster events" } else { "delete its pod" };
-        set_version(version);
-        for line in ["rotate-ca", "rotate-ca --lock-out all", "rotate-ca --to own"] {
-            let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
-            assert!(code == 2 && failed.contains(step) && failed.contains(want), "{line}: {failed}");
-        }
-    }
-    assert_eq!(proxied.objects.get(SECRET), secret);
+    let mut status = json!(snapshot_of(&proxied, "events-1"));
+    status["agent"]["version"] = json!([]);
+    proxied.agents.lock().unwrap().get_mut("events-1").unwrap().insert("/v1/status", (200, status));
 
-    // A restart is the way out, so it has no such check.
-    set_version(json!("0.8.0"));
-    let restarted = run_plugin(&proxied, PROXY_SCRIPT, "restart --dry-run events-1");
-    assert_eq!(restarted.0, 0, "{restarted:?}");
-    set_version(json!("0.10.0"));
-    assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").0, 0);
+    let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --lock-out all --dry-run");
+    assert!(printed.contains("events-1: ") && !printed.contains("next: signer"), "{printed}{failed}");
 }
 
 #[test]

@@ -28,6 +28,7 @@ const POOLS: &str = "pools: [{name: c, roles: [controller], nodeIds: {first: 100
 const RELEASED: &[(&str, [&str; 2])] = &[
     ("", ["ff8dbf2475f6", "1fd22d2bdc69"]),
     ("settings: {consumerLagMetrics: true}", ["ff8dbf2475f6", "1fd22d2bdc69"]),
+    ("settings: {consumerLagMetrics: false}", ["ff8dbf2475f6", "1fd22d2bdc69"]),
     (
         "settings: {properties: {broker: {num.partitions: 2}}, membership: {brokers: manual}, metadataVersion: '4.3', \
          storage: {logDirs: [/var/lib/kafka/data/a], formatEmptyDiskOf: [events-b-0]}}",

@@ -128,10 +128,6 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
         }
     }
     chart.verify_keys_without_entries()?;
-    for is_on in [true, false] {
-        let is_rendered = chart.render(&format!("settings: {{consumerLagMetrics: {is_on}}}"))?.contains("consumerLag");
-        context.verify("a key that agents of 0.9.0 refuse is rendered only if it is on", is_rendered == is_on)?;
-    }
     chart.verify_commented_examples()?;
     chart.verify_as_dependency()?;
     let before = chart.pod_templates("]")?;

@@ -13,8 +13,6 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- include "kraftlet.kafka.removeNulls" $settings }}
   {{- $settings = merge $settings (fromYaml "{certificates: {node: {}}, quorum: {type: dynamic}}") }}
   {{- if hasKey $settings "clients" }}{{ $_ := set $settings.clients "allow" ($settings.clients.allow | default list) }}{{ end }}
-  {{- /* Agents of 0.9.0 refuse this key. */}}
-  {{- if not $settings.consumerLagMetrics }}{{ $_ := unset $settings "consumerLagMetrics" }}{{ end }}
   {{- range $settings.certificates }}
     {{- if not .source }}{{ $_ := set . "source" (dict "signer" dict) }}{{ end }}
   {{- end }}

@@ -4,7 +4,7 @@
 //! signer do not work.
 
 macro_rules! installation { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// Kafka pods have another image of kraftlet than the webhook injects now. `rotate-ca` refuses an agent before 0.9.0.
+    /// Kafka pods have another image of kraftlet than the webhook injects now.
     ///
     /// Run `kubectl kraftlet restart` for each of these clusters.
     AgentsOutdated,

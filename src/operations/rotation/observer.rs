@@ -6,8 +6,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::agent_api::AgentError;
-use crate::base::{OLDEST_SUPPORTED_RELEASE, Reason, ReportedError, error_chain, is_supported_release};
+use crate::base::{Reason, ReportedError, error_chain};
 use crate::certificates::AnchorFingerprints;
 use crate::cluster::{CertificateConfig, Cluster, ConfiguredSource, ReloadSetting};
 use crate::health::{AnchorSnapshot, CertificateSnapshot, Snapshot};
@@ -51,7 +50,7 @@ pub(crate) struct ObservedRotation {
 }
 
 impl<'a> RotationObserver<'a> {
-    /// Refuses a cluster whose certificates are not from the signer, or whose agents are too old.
+    /// Refuses a cluster whose certificates are not from the signer.
     pub(crate) async fn new(
         session: &'a ClusterSession,
         orders_port: u16,
@@ -62,7 +61,6 @@ impl<'a> RotationObserver<'a> {
             return Err(other_source_refusal(&settings, &session.flags));
         }
         let secrets = CaSecrets::new(session, &settings).await?;
-        check_releases(session, &session.fetch_statuses(&session.pods).await)?;
         Ok(Self { session, secrets, settings, orders_port, quiet_period, first_leaves: RefCell::default() })
     }
 
@@ -83,7 +81,6 @@ impl<'a> RotationObserver<'a> {
             Exit::ActionRequired | Exit::NotHealthy | Exit::Undetermined | Exit::Usage => StepError::Failed(error),
         })?;
         let statuses = session.fetch_statuses(&pods).await;
-        check_releases(session, &statuses).map_err(StepError::Failed)?;
         let (mut stores, unknown_nodes) = observe_nodes(&settings, &pods, &statuses, &cas);
         if cas.old.iter().any(|old| old.is_same_ca(&cas.signing)) {
             stores.iter_mut().for_each(|store| self.require_renewal(store));
@@ -158,32 +155,6 @@ fn observe_nodes(
 
 fn has_engine(snapshot: &Snapshot) -> bool {
     snapshot.agent.reload == Some(ReloadSetting::Engine)
-}
-
-/// An earlier agent may keep the connections of a removed CA, and its status would not show that.
-fn check_releases(session: &ClusterSession, statuses: &[AgentResponse]) -> Result<(), CommandError> {
-    for (agent, status) in statuses {
-        let ClusterSession { cluster, flags, .. } = session;
-        let (found, step) = match status {
-            Ok(snapshot) if !is_supported_release(snapshot.agent.version.as_str()) => (
-                format!("the agent {}", snapshot.agent.version),
-                format!("run kubectl kraftlet restart --cluster {cluster}{flags}"),
-            ),
-            // `restart` needs that status too.
-            Err(error @ AgentError::Unreadable { .. }) => (
-                format!("an agent whose status cannot be read ({error})"),
-                "delete its pod while all partitions are in sync".to_owned(),
-            ),
-            Ok(_) | Err(_) => continue,
-        };
-        let message = format!(
-            "{} has {found}; want {OLDEST_SUPPORTED_RELEASE} or later. Upgrade the webhook or the injected manifests, \
-             and {step}",
-            agent.name
-        );
-        return Err(CommandError::new(Exit::ActionRequired, Reason::AgentsOutdated, message));
-    }
-    Ok(())
 }
 
 async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<Cluster, CommandError> {

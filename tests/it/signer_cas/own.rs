@@ -256,19 +256,6 @@ fn other_secret_is_followed_and_its_root_is_only_for_clients() {
 }
 
 #[test]
-fn old_ca_that_a_rollback_has_withdrawn_stays_out() {
-    let [first, second] = [company_ca(), company_ca()];
-    let mut bench = start_with(&first, &first);
-    overwrite(&bench, &second, &[]);
-    end_stage(&bench, &copy_path(SECRET), "kraftlet.dev/next-trusted-since");
-
-    bench.kill_signers();
-    publish(&bench, &second.certificate);
-    bench.start_signer("one", FLAGS);
-    expect(&bench, &second, &[&second]);
-}
-
-#[test]
 fn users_present_secret_ends_the_wait_for_an_old_copy() {
     let [first, second] = [company_ca(), company_ca()];
     let mut bench = start_with(&first, &first);

@@ -94,10 +94,6 @@ async fn order_renewal(session: &ClusterSession, namespace: &str, name: &str) ->
         match agent_api::order_client_sidecar(&target, &path, Instant::now() + RESPONSE_TIMEOUT).await {
             Ok(()) => return Ok(()),
             Err(AgentError::Refused { status: 403, .. }) => sleep(POLL_INTERVAL).await,
-            Err(AgentError::Refused { status: 404, .. }) => {
-                let problem = format!("its sidecar is too old for this order; {REPLACE_POD}");
-                return Err(failure(Exit::ActionRequired, Reason::OrderFailed, &problem));
-            }
             Err(error) => return Err(failure(Exit::Retryable, error.reason(), &error_chain(&error))),
         }
         let api = session.api.with_namespace(namespace);

@@ -25,8 +25,7 @@ const LIVE_PROPERTIES: [&str; 2] = ["log.retention.hours", "min.insync.replicas"
 const UNUSED_VALUES: &str = "kraftlet.dev/unused-values";
 
 /// Values that only say what holds without them, in the clusters of this case.
-const IMPLIED: [(&str, &[&str]); 6] = [
-    ("/settings/consumerLagMetrics", &["false"]),
+const IMPLIED: [(&str, &[&str]); 5] = [
     ("/enabled", &["true"]),
     ("/image/profile", &["apache", "bitnami", ""]),
     ("/metrics/jmxFrom", &["kraftlet", "image", ""]),
