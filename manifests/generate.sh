@@ -92,7 +92,6 @@ file_of() {
         ServiceMonitor/*) echo monitors/service-monitor ;;
         ResourceQuota/*) echo objects/priority-quota ;;
         *WebhookConfiguration/*) echo objects/webhook-configuration ;;
-        */signer-migration) echo objects/signer-migration ;;
         ValidatingAdmissionPolicy*) echo "objects/$component-policy" ;;
         ServiceAccount/* | *Role/* | *RoleBinding/*) echo "objects/$component-rbac" ;;
         *) echo "objects/$component" ;;

@@ -32,9 +32,9 @@ signing:
 # Whether the chart has the namespace kraftlet-ca, unless Helm finds it. In any case, a policy refuses its deletion.
 createCaNamespace: true
 
-# Whether the signer may read Secrets in kraftlet-system, to copy the CAs of the first release from there. Without a value, it may
-# if it could before, if Helm finds a CA there, or if Helm cannot look, as with helm template and Argo CD.
-migrateCas:
+# Whether the signer may read any Secret in kraftlet-system, to copy the CAs of the first release from there.
+# See "CAs in kraftlet-system" in docs/reference/backups.md.
+migrateCas: false
 
 webhook:
   # The control plane connects to this port of the pods. The firewall of a private GKE cluster allows 10250.

@@ -12,6 +12,7 @@
 //! | an order | those that it names, or none | | a new CA |
 //! | an order | others | | `CaOrderMismatch` |
 //! | a CA, not yet converted | only others | has all of them | `CaSecretConflict` |
+//! | a CA, not yet converted | only others, from an earlier installation | cannot be read | `CaSecretConflict` |
 //!
 //! An order is a Secret in the place of the lost one, with `replace-ca` as its only key. So it needs the permission
 //! to write CAs, it ends with the write of a new or a restored CA, and a copy of it does not fit the next CA.
@@ -23,6 +24,8 @@ use crate::state;
 use crate::state::{CaOwner, CaSecret, IssuingCa, ORDER_KEY};
 
 const RESTORE_GUIDE: &str = "docs/how-to/back-up-and-restore.md";
+
+const MIGRATION_ADVICE: &str = "set `migrateCas: true` in kraftlet's chart";
 
 /// Prefixes of the labels and annotations with which kubectl, Helm, Argo CD and Flux mark their objects. Such a tool
 /// could prune a copy that has them, because the copy is not in its manifests.
@@ -67,6 +70,8 @@ pub(crate) fn check_migration(
             return Ok(former);
         }
         found += &format!(", and the Secret in {} does not have all of them", former.metadata.namespace);
+    } else if !published.is_from(namespace) {
+        found += &format!(" (if the Secret is in kraftlet-system, {MIGRATION_ADVICE})");
     }
     Err(lost(namespace, owner, &found, &published.digest().to_string()))
 }
@@ -115,6 +120,23 @@ pub(crate) fn check_conflict(
         return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretConflict, message));
     }
     Ok(())
+}
+
+/// [`check_conflict`] for a signer that cannot read the former Secret. Anchors that were published from `namespace` are
+/// not from that Secret.
+pub(crate) fn check_possible_conflict(
+    namespace: &str,
+    owner: &CaOwner,
+    published: &PublishedTrust,
+) -> Result<(), SignerRefusal> {
+    if published.is_from(namespace) {
+        return Ok(());
+    }
+    let message = format!(
+        "Secret {namespace}/{owner} does not have the published CA, which may be in kraftlet-system: \
+         {MIGRATION_ADVICE}, or replace the Secret with one that has the published CA ({RESTORE_GUIDE})"
+    );
+    Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretConflict, message))
 }
 
 /// The copy of a `former` Secret for `namespace`, in the current format, and its CA.

@@ -258,21 +258,19 @@ fn installation_contains_no_namespace() {
     assert_eq!(namespaces, []);
 }
 
-/// With more than `get`, the signer could find or create tokens of the other service accounts in its namespace.
+/// The signer's own namespace has the Secrets of others, such as a key of the webhook.
 #[test]
-fn signer_can_only_get_secrets_of_the_former_namespace() {
-    let objects = objects();
-    let is_signer = |object: &Value| object["kind"] == "Deployment" && object["metadata"]["name"] == "kraftlet-signer";
-    let (_, signer) = objects.iter().find(|(_, object)| is_signer(object)).unwrap();
-    let variables = signer["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
-    let former = variables.iter().find(|variable| variable["name"] == "KRAFTLET_FORMER_CA_NAMESPACE").unwrap();
-    let roles = objects.iter().filter(|(_, object)| object["metadata"]["namespace"] == former["value"]);
-    let rules = roles.flat_map(|(_, role)| role["rules"].as_array().into_iter().flatten());
-    let verbs: Vec<&Value> =
-        rules.filter(|rule| rule["resources"][0] == "secrets").map(|rule| &rule["verbs"]).collect();
-    assert_eq!(verbs, [&serde_json::json!(["get"])]);
-    let kustomization = fs::read_to_string("manifests/chart/objects/kustomization.yaml").unwrap();
-    assert!(kustomization.contains("signer-migration.yaml"));
+fn signer_reads_secrets_only_in_the_namespace_of_the_cas() {
+    let has_secrets = |rule: &Value| rule["resources"].as_array().unwrap().contains(&Value::from("secrets"));
+    let mut namespaces = Vec::new();
+    for (_, object) in objects() {
+        assert!(!object.to_string().contains("KRAFTLET_FORMER_CA_NAMESPACE"), "{object}");
+        let is_signers = object["metadata"]["name"].as_str().is_some_and(|name| name.starts_with("kraftlet-signer"));
+        if is_signers && object["rules"].as_array().into_iter().flatten().any(has_secrets) {
+            namespaces.push(object["metadata"]["namespace"].clone());
+        }
+    }
+    assert_eq!(namespaces, ["kraftlet-ca"]);
 }
 
 #[test]

@@ -74,6 +74,14 @@ const EFFECTS: &[(&str, &str, &str)] = &[
     ("networkPolicy: {apiServerPorts: [7443]}", "NetworkPolicy", r#"[{"port":7443}]"#),
     ("networkPolicy: {agentPorts: [9650]}", "NetworkPolicy kraftlet-webhook", r#"[{"port":9650}]"#),
     ("allowedNames: {prod.events: ['2001:db8::1']}", SIGNER, "--allowed-name=prod.events=2001:db8::1"),
+    ("migrateCas: true", SIGNER, "KRAFTLET_FORMER_CA_NAMESPACE"),
+    ("migrateCas: true", "RoleBinding kraftlet-signer-migration kraftlet-system", r#""name":"kraftlet-signer""#),
+    // With more than `get`, the signer could find or create tokens of the other service accounts in its namespace.
+    (
+        "migrateCas: true",
+        "Role kraftlet-signer-migration kraftlet-system",
+        r#""rules":[{"apiGroups":[""],"resources":["secrets"],"verbs":["get"]}]"#,
+    ),
     ("podMonitor: {enabled: true, interval: 15s}", "PodMonitor", r#""interval":"15s""#),
     ("prometheusRule: {enabled: true, labels: {release: a}}", "PrometheusRule", r#""release":"a""#),
     ("dashboards: {enabled: true, namespace: a}", "ConfigMap kraftlet-dashboards a", r#""grafana_dashboard":"1""#),

@@ -8,7 +8,6 @@ resources:
 - ca-policy.yaml
 - priority-quota.yaml
 - signer-rbac.yaml
-- signer-migration.yaml
 - signer-policy.yaml
 - signer.yaml
 - webhook-rbac.yaml

@@ -104,7 +104,6 @@ spec:
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        - {name: KRAFTLET_FORMER_CA_NAMESPACE, value: kraftlet-system}
         ports:
         - {name: https, containerPort: 9643}
         resources:

@@ -40,21 +40,3 @@ app.kubernetes.io/managed-by: {{ quote .Release.Service }}
 
 {{- /* These conditions print "true" or nothing. */ -}}
 {{- define "kraftlet.checksDisruptions" }}{{ if ne (toString .Values.checkDisruptions) "false" }}true{{ end }}{{ end }}
-
-{{- /* Without the value, the signer keeps the permission if it has it, and gets it unless kraftlet-system is known to have no CA.
-With helm template, and so with Argo CD, lookup finds nothing, not even kube-system. */ -}}
-{{- define "kraftlet.migratesCas" }}
-  {{- $migrates := .Values.migrateCas }}
-  {{- if not (kindIs "bool" $migrates) }}
-    {{- $isOffline := empty (lookup "v1" "Namespace" "" "kube-system") }}
-    {{- $role := lookup "rbac.authorization.k8s.io/v1" "Role" "kraftlet-system" "kraftlet-signer-migration" }}
-    {{- $migrates = or $isOffline $role }}
-    {{- range (lookup "v1" "Secret" "kraftlet-system" "").items }}
-      {{- $hasNameOfCa := or (eq .metadata.name "kraftlet-serving") (contains "." .metadata.name) }}
-      {{- if and $hasNameOfCa (dig "data" "tls.key" "" .) }}
-        {{- $migrates = true }}
-      {{- end }}
-    {{- end }}
-  {{- end }}
-  {{- if and .Values.signer $migrates }}true{{ end }}
-{{- end }}

@@ -128,7 +128,7 @@ spec:
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        {{- if include "kraftlet.migratesCas" . }}
+        {{- if .Values.migrateCas }}
         - {name: KRAFTLET_FORMER_CA_NAMESPACE, value: kraftlet-system}
         {{- end }}
         ports:

@@ -44,7 +44,7 @@ subjects:
   name: kraftlet-signer
   namespace: kraftlet-system
 {{- end }}
-{{- if include "kraftlet.migratesCas" . }}
+{{- if and .Values.signer .Values.migrateCas }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -47,11 +47,10 @@ rules:
   resourceNames: [kraftlet-signer]
   verbs: [get, update]
 {{- end }}
-{{- if include "kraftlet.migratesCas" . }}
+{{- if and .Values.signer .Values.migrateCas }}
 ---
 # The first release kept the CAs in kraftlet-system. The signer copies each of them to kraftlet-ca when it is first needed.
 # RBAC cannot select their names, which are those of the clusters. The signer cannot list or write Secrets here.
-# docs/reference/backups.md shows how to remove this permission.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

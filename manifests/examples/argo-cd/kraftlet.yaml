@@ -16,8 +16,6 @@ spec:
       releaseName: kraftlet
       valuesObject:
         image: registry.example.com/kraftlet:0.11.0
-        # With Argo CD, the chart cannot see that kraftlet-system has no CAs of the first release.
-        migrateCas: false
         webhook:
           # AKS would change the selectors of the webhooks, and the Application would never be in sync.
           annotations: {admissions.enforcer/disabled: "true"}

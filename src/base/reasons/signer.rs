@@ -25,7 +25,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [an older one](../how-to/back-up-and-restore.md#an-old-backup). It issues no certificates for that cluster.
     ///
     /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or order a new one. For a removed cluster, [delete the trust
-    /// anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster).
+    /// anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster). For [a CA in
+    /// `kraftlet-system`](backups.md#cas-in-kraftlet-system), set `migrateCas: true`.
     CaLost,
 
     /// The signer has copied the Secret of a CA from the namespace of an earlier installation.
@@ -54,8 +55,8 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A cluster has two CAs, and the published one is in the namespace of an earlier installation.
     ///
-    /// To keep the published CA, delete the Secret in `kraftlet-ca`. To change to the other CA, delete the Secret in
-    /// `kraftlet-system`.
+    /// Set [`migrateCas: true`](backups.md#cas-in-kraftlet-system). To keep the published CA, delete the Secret in
+    /// `kraftlet-ca`. To change to the other CA, delete the Secret in `kraftlet-system`.
     CaSecretConflict,
 
     /// The Secret with the CA is a copy from another cluster.

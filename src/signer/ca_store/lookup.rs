@@ -97,13 +97,15 @@ impl CaStore {
     /// Parses a Secret. Before its first conversion, checks that no earlier installation has the CA that is in use.
     async fn parse_unless_superseded(&self, owner: &CaOwner, secret: CaSecret) -> Result<StoredCa, SignerRefusal> {
         let (secret, issuer) = parse(Ok(secret))?;
-        if self.former_namespace.is_some()
-            && secret.has_outdated_format()
+        if secret.has_outdated_format()
             && let Some(published) = self.publisher.observe(owner).await?
             && !published.has_any_of(&issuer.anchors)
-            && let Some(former) = self.find_former(owner).await?
         {
-            let checked = ca_recovery::check_conflict(&self.namespace, former, &published);
+            let checked = match self.find_former(owner).await? {
+                Some(former) => ca_recovery::check_conflict(&self.namespace, former, &published),
+                None if self.former_namespace.is_some() => Ok(()),
+                None => ca_recovery::check_possible_conflict(&self.namespace, owner, &published),
+            };
             checked.inspect_err(|refusal| self.report_lost(owner, refusal))?;
         }
         Ok((secret, issuer))

@@ -10,6 +10,9 @@ use crate::signer_cas::{
 use crate::support::signer_bench::{BUNDLE, SignerTestBench, TRUST};
 use crate::support::wait::wait_for;
 
+/// The signer's arguments with the chart's default, `migrateCas: false`.
+const WITHOUT_MIGRATION: &[&str] = &["--ca-namespace", "cas", "--trust-first", "1m"];
+
 #[test]
 fn the_cas_of_the_first_release_are_kept() {
     let ca = TestCa::new("first");
@@ -43,6 +46,43 @@ fn the_cas_of_the_first_release_are_kept() {
     assert_eq!([FORMER_SECRET, FORMER_SERVING_SECRET].map(|path| bench.objects.get(path).unwrap()), former);
     let log = bench.log();
     assert!(log.contains("CaMigrated") && !log.contains("CaCreated") && !log.contains("PRIVATE"), "{log}");
+}
+
+#[test]
+fn cas_wait_unchanged_for_the_permission_to_migrate() {
+    let (ca, serving) = (TestCa::new("first"), TestCa::new("serving"));
+    let mut bench = first_release(&ca, &serving);
+
+    bench.spawn_signer("one", WITHOUT_MIGRATION);
+    let line = bench.log_line("CaLost");
+    assert!(line.contains("cas/kraftlet-serving") && line.contains("`migrateCas: true`"), "{line}");
+    assert_eq!(bench.objects.get(SERVING_SECRET), None);
+    assert_eq!(bench.serving_ca(), serving.certificate);
+    bench.kill_signers();
+
+    bench.objects.put(SERVING_SECRET, serving.format_2_secret(SERVING_SECRET));
+    bench.start_signer("two", WITHOUT_MIGRATION);
+    let error = assert_refused(&bench, "CaLost");
+    assert!(error.contains("`migrateCas: true`"), "{error}");
+    assert_eq!(bench.objects.get(SECRET), None);
+    assert_eq!(published(&bench), ca.certificate);
+    bench.kill_signers();
+
+    bench.start_signer("three", ARGUMENTS);
+    ca.assert_has_signed(bench.fetch().unwrap().leaf());
+}
+
+#[test]
+fn second_ca_is_not_published_without_the_permission() {
+    let (first, serving) = (TestCa::new("first"), TestCa::new("serving"));
+    let mut bench = first_release(&first, &serving);
+    bench.objects.put(SERVING_SECRET, serving.format_2_secret(SERVING_SECRET));
+    bench.objects.put(SECRET, TestCa::new("second").format_2_secret(SECRET));
+
+    bench.start_signer("one", WITHOUT_MIGRATION);
+    let error = assert_refused(&bench, "CaSecretConflict");
+    assert!(error.contains("`migrateCas: true`"), "{error}");
+    assert_eq!(published(&bench), first.certificate);
 }
 
 #[test]

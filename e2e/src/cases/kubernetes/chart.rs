@@ -134,6 +134,8 @@ fn new_installation(kafka: &KafkaPods<'_>) -> Result<()> {
     expect_ca_kept(kafka, "helm uninstall", || helm(kafka, UNINSTALL))?;
     create_tls_secret(kafka, "prod.events")?;
     expect_ca_kept(kafka, "a second installation", || helm(kafka, &install))?;
+    kafka.context.verify("a Secret with the name of a CA gives the signer no permission", !migrates_cas(kafka)?)?;
+    expect_ca_kept(kafka, "migrateCas: true", || upgrade(kafka, "--set migrateCas=true"))?;
     kafka.context.verify("the signer can read a CA of the first release", migrates_cas(kafka)?)?;
     kafka.cluster.kubectl(&["-n", SYSTEM_NAMESPACE, "delete", "secret", "prod.events", "webhook-tls"])?;
     helm(kafka, UNINSTALL).map(drop)
