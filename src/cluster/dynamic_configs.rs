@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use crate::base::reporting::BoundedText;
+use crate::base::reporting::{BoundedText, ShellQuoted};
 use crate::base::{Finding, Reason, Severity};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
 use crate::cluster::retention::{RETENTION_TIME, is_retention, keeps_less};
-use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId};
+use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId, ScramLogin};
 
 /// What a node reports, and the lines that it should use.
 pub struct ConfigComparison<'a> {
@@ -170,6 +170,11 @@ impl ConfigTool {
     pub fn alter_topic(&self, topic: &str, key: &str, value: Option<&str>) -> String {
         let change = value.map_or_else(|| format!("--delete-config {key}"), |value| add_config(key, value));
         format!("{} --alter --topic {topic} {change}", self.to_brokers)
+    }
+
+    /// The command that deletes a SCRAM login.
+    pub fn delete_login(&self, (user, mechanism): &ScramLogin) -> String {
+        format!("{} --alter --user {} --delete-config {mechanism}", self.to_brokers, ShellQuoted(user))
     }
 
     /// The command that deletes values of the cluster, or of the node in this pod.

@@ -10,7 +10,8 @@ use crate::kafka::{JaasEntry, ScramMechanism};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FollowedUsers {
-    pub folder: PathBuf,
+    /// `None` without `scramUsersFolder`.
+    pub folder: Option<PathBuf>,
     /// Those of all listeners.
     pub mechanisms: BTreeSet<ScramMechanism>,
     /// The users with which nodes or agents may log in.
@@ -18,9 +19,15 @@ pub struct FollowedUsers {
 }
 
 impl FollowedUsers {
-    /// `None` without `scramUsersFolder`. `properties` are those of `node`, with their passwords.
+    /// `None` for a cluster without SCRAM. `properties` are those of `node`, with their passwords.
     pub fn of(cluster: &Cluster, node: &ClusterNode, properties: &ServerProperties) -> Option<Self> {
-        let folder = cluster.render(cluster.templates.scram_users_folder.as_ref()?, node).ok()?;
+        let template = cluster.templates.scram_users_folder.as_ref();
+        let folder = template.and_then(|template| cluster.render(template, node).ok()).map(PathBuf::from);
+        let mechanisms = BTreeSet::from_iter(cluster.listeners.iter().flat_map(scram_mechanisms));
+        if folder.is_none() && mechanisms.is_empty() {
+            return None;
+        }
+
         let mut of_nodes = BTreeSet::from_iter(cluster.agent.sasl.iter().map(|login| login.username.clone()));
         let between_nodes = cluster.listeners.iter().filter(|listener| listener.is_between_nodes());
         for listener in between_nodes.filter(|listener| scram_mechanisms(listener).next().is_some()) {
@@ -32,11 +39,7 @@ impl FollowedUsers {
                 users => of_nodes.extend(users),
             }
         }
-        Some(Self {
-            folder: folder.into(),
-            mechanisms: cluster.listeners.iter().flat_map(scram_mechanisms).collect(),
-            of_nodes,
-        })
+        Some(Self { folder, mechanisms, of_nodes })
     }
 }
 

@@ -4,11 +4,14 @@
 //!
 //! This file does I/O.
 
+use std::collections::BTreeSet;
+
 use crate::base::{Finding, Reason};
 use crate::cluster::{ScramUserSettings, is_placeholder};
 use crate::kafka;
 use crate::kafka::{ClusterId, MetadataRecord, ScramCredential, ScramMechanism};
 use crate::node::{NodeInputs, read_password};
+use crate::operations::declarations::permanent_credential;
 use crate::program::{CommandError, Exit};
 use crate::storage::{DesiredStorage, StoragePlan};
 
@@ -19,6 +22,11 @@ pub(super) fn plan_with_scram_users(
     make_plan: impl FnOnce(&DesiredStorage) -> Result<StoragePlan, CommandError>,
 ) -> Result<StoragePlan, CommandError> {
     let mut wanted = wanted.clone();
+    // They must precede all users that may be deleted.
+    let mechanisms = BTreeSet::from_iter(inputs.cluster.scram_users.iter().filter_map(|user| mechanism(user).ok()));
+    let permanent = mechanisms.into_iter().map(permanent_credential);
+    wanted.bootstrap_records.extend(permanent.map(MetadataRecord::UserScramCredential));
+
     let mut missing = Vec::new();
     for user in &inputs.cluster.scram_users {
         match credential(user, &inputs.cluster_id) {
@@ -46,8 +54,7 @@ pub(super) fn plan_with_scram_users(
 }
 
 fn credential(user: &ScramUserSettings, cluster_id: &ClusterId) -> Result<ScramCredential, CommandError> {
-    let mechanism = user.mechanism.to_string().parse::<ScramMechanism>();
-    let mechanism = mechanism.map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))?;
+    let mechanism = mechanism(user)?;
     let password = read_password(user.password_file.as_ref())?;
     if is_placeholder(&password, |_| false) {
         let message = format!("{}: the password is a placeholder that nothing has replaced", user.password_file);
@@ -56,4 +63,8 @@ fn credential(user: &ScramUserSettings, cluster_id: &ClusterId) -> Result<ScramC
     let salt = kafka::deterministic_salt(cluster_id, mechanism, &user.name);
     ScramCredential::derive(mechanism, &user.name, password.as_bytes(), &salt, user.iterations)
         .map_err(CommandError::invalid_input)
+}
+
+fn mechanism(user: &ScramUserSettings) -> Result<ScramMechanism, CommandError> {
+    user.mechanism.to_string().parse().map_err(|error| CommandError::new(Exit::Usage, Reason::SettingsInvalid, error))
 }

@@ -71,6 +71,11 @@ impl ScramMechanism {
         Self::ALL.iter().copied().find(|mechanism| *mechanism as i8 == code)
     }
 
+    /// The length of a salted password, and of each key.
+    pub fn key_bytes(self) -> usize {
+        self.algorithms().0.digest_algorithm().output_len()
+    }
+
     fn algorithms(self) -> (hmac::Algorithm, pbkdf2::Algorithm) {
         match self {
             Self::Sha256 => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),

@@ -24,24 +24,21 @@ struct MetadataFiles {
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`.
 const WHOLE_BATCH_BYTES: usize = 8 << 20;
 
-/// The last credential of each of these logins, also if it was deleted since. One that cannot be read is missing.
-pub fn read_scram_credentials(
-    partition: &Path,
-    logins: &BTreeSet<ScramLogin>,
-) -> BTreeMap<ScramLogin, ScramCredential> {
-    let mut found = BTreeMap::new();
-    let Some(MetadataFiles { snapshot, snapshot_end, segments }) = open_files(partition) else { return found };
+/// The credential of each login, or `None` for a login that was deleted after the snapshot. Returns `None` without a log.
+pub fn read_scram_credentials(partition: &Path) -> Option<BTreeMap<ScramLogin, Option<ScramCredential>>> {
+    let MetadataFiles { snapshot, snapshot_end, segments } = open_files(partition)?;
     let files = snapshot.map(|file| (file, 0)).into_iter().chain(segments.into_iter().map(|file| (file, snapshot_end)));
+    let mut found = BTreeMap::new();
     for (file, first_offset) in files {
         for record in finalized_level::metadata_records(file, first_offset, WHOLE_BATCH_BYTES) {
-            let MetadataRecord::UserScramCredential(credential) = record else { continue };
-            let login = (credential.name.clone(), credential.mechanism);
-            if logins.contains(&login) {
-                found.insert(login, credential);
+            if let MetadataRecord::UserScramCredential(credential) = record {
+                found.insert((credential.name.clone(), credential.mechanism), Some(credential));
+            } else if let Some(login) = record.deleted_login() {
+                found.insert(login, None);
             }
         }
     }
-    found
+    Some(found)
 }
 
 /// Reads only the parts that [`finalized_level`] describes.

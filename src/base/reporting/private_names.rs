@@ -9,14 +9,14 @@
 
 use std::fmt;
 
-const NOUNS: [&str; 5] = ["partition", "partitions", "topic", "topics", "principals"];
-const PREFIXES: [&str; 2] = ["User:", "--topic "];
+const NOUNS: [&str; 6] = ["partition", "partitions", "topic", "topics", "principal", "principals"];
+const PREFIXES: [&str; 3] = ["User:", "--topic ", "--user "];
 
 /// A quotation mark ends a string of JSON, and an ellipsis a truncated text.
 const ENDS_OF_LIST: [char; 4] = [')', '…', '"', '\n'];
 const ENDS_OF_WORD: [char; 4] = [' ', '<', '"', '\n'];
 
-/// `what (names)`. `what` must end with `partition` or `topic`, their plurals, or `principals`.
+/// `what (names)`. `what` must end with `partition`, `topic` or `principal`, or their plurals.
 pub fn named(what: &str, names: impl fmt::Display) -> String {
     debug_assert!(NOUNS.iter().any(|noun| what.ends_with(noun)), "{what}");
     let names = names.to_string().replace('(', "[").replace(')', "]").replace('"', "'").replace('\n', " ");

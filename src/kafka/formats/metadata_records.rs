@@ -60,6 +60,7 @@ const FRAME_VERSION: u32 = 1;
 
 const USER_SCRAM_CREDENTIAL: u32 = 11;
 const FEATURE_LEVEL: u32 = 12;
+const REMOVE_USER_SCRAM_CREDENTIAL: u32 = 22;
 
 /// `ControlRecordType`.
 const SNAPSHOT_HEADER: i16 = 3;
@@ -107,6 +108,13 @@ impl MetadataRecord {
         value.skip_tagged_fields()?;
         value.finish()?;
         Ok(decoded)
+    }
+
+    /// The user and the mechanism of a `RemoveUserScramCredentialRecord`; `None` for any other record.
+    pub fn deleted_login(&self) -> Option<(String, ScramMechanism)> {
+        let Self::Other { api_key: REMOVE_USER_SCRAM_CREDENTIAL, version: 0, body } = self else { return None };
+        let mut body = WireReader::new(body);
+        Some((body.compact_string().ok()?.to_owned(), ScramMechanism::from_code(body.i8().ok()?)?))
     }
 }
 

@@ -33,9 +33,9 @@ impl ScramUpsertion {
         Ok(Self { login, iterations, salt, salted_password })
     }
 
-    /// A login that no password fits.
+    /// A login that no password fits. From 4.5 on, Kafka rejects a salted password of another length.
     pub fn random(login: ScramLogin, iterations: i32) -> Result<Self, ReportedError> {
-        let salted_password = random_bytes::<32>()?.to_vec().into();
+        let salted_password = Vec::from_iter(random_bytes::<64>()?.into_iter().take(login.1.key_bytes())).into();
         Ok(Self { login, iterations, salt: random_bytes::<32>()?.to_vec(), salted_password })
     }
 }
@@ -88,4 +88,17 @@ fn encode_alter(deletions: &[ScramLogin], upsertions: &[ScramUpsertion]) -> Wire
         body.compact_bytes(salt).compact_bytes(salted_password).no_tagged_fields();
     }
     body.end_body()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn random_password_has_the_length_of_its_mechanism() {
+        for (mechanism, want) in [(ScramMechanism::Sha256, 32), (ScramMechanism::Sha512, 64)] {
+            let upsertion = ScramUpsertion::random(("a".to_owned(), mechanism), 4096).unwrap();
+            assert_eq!(upsertion.salted_password.len(), want);
+        }
+    }
 }

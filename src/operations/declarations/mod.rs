@@ -11,13 +11,17 @@ mod topic_advice;
 mod user_record;
 mod mounted_users;
 mod user_plan;
+mod lost_logins;
+mod user_advice;
 mod progress;
 mod agent;
 
 pub(crate) use agent::topic_loop::run as run_topic_loop;
 pub(crate) use agent::user_loop::run as run_user_loop;
+pub(crate) use lost_logins::permanent_credential;
+pub use lost_logins::{PERMANENT_USER, plan_repair, with_stale_logins};
 pub use mounted_users::MountedUsers;
 pub(crate) use progress::declarations_progress;
 pub use topic_plan::{ObservedTopic, TopicDifference, TopicPlan, plan_topic};
 pub use user_plan::{LoginChange, UserDifference, UserPlan, UserPlanner};
-pub use user_record::{OWN_ITERATIONS, RecordKey};
+pub use user_record::{OWN_ITERATIONS, RecordKey, STALE_ITERATIONS};

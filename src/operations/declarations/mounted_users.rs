@@ -1,6 +1,6 @@
 //! The files of a mounted Secret as users and passwords.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zeroize::Zeroizing;
 
@@ -9,9 +9,15 @@ use crate::node::{parse_password, unintended_part};
 use crate::operations::declarations::user_record::RecordKey;
 use crate::pki::Fingerprint;
 
-/// By user, without the empty files. An error is the reason why a file is no password.
 #[derive(Clone, PartialEq, Eq)]
-pub struct MountedUsers(pub(super) BTreeMap<String, Result<Zeroizing<String>, String>>);
+pub struct MountedUsers {
+    /// By user. An error is the reason why a file is not a password.
+    pub(super) passwords: BTreeMap<String, Result<Zeroizing<String>, String>>,
+    pub(super) empty_keys: BTreeSet<String>,
+}
+
+/// The start of a key that confirms the deletion of many logins. Such a key is never a user, whatever its value.
+pub(super) const CONFIRMATION_PREFIX: &str = "kraftlet-confirm-";
 
 /// With two mechanisms, their records fit into one request.
 const MAX_USERS: usize = 1000;
@@ -32,24 +38,43 @@ impl MountedUsers {
         if files.len() > MAX_USERS {
             return Err(format!("the folder has {} files; want at most {MAX_USERS}", files.len()));
         }
-        // The value of `username` would be a password that others know.
-        if let Some((name, _)) = files.iter().find(|(name, _)| ["username", "password"].contains(name)) {
+        if let Some(name) = field_of_login(files) {
             return Err(format!(
-                "the Secret has the key {name}; want the name of each user as a key, with its password"
+                "the Secret has the key {name}, so it seems to describe one login. Use the name of each user as a key, \
+                 with its password as the value"
             ));
         }
 
-        let filled = files.iter().filter(|(_, bytes)| !bytes.trim_ascii().is_empty());
-        Ok(Self(filled.map(|(name, bytes)| ((*name).to_owned(), password(bytes))).collect()))
+        let mut users = Self { passwords: BTreeMap::new(), empty_keys: BTreeSet::new() };
+        for (name, bytes) in files {
+            if bytes.trim_ascii().is_empty() || name.starts_with(CONFIRMATION_PREFIX) {
+                users.empty_keys.insert((*name).to_owned());
+            } else {
+                users.passwords.insert((*name).to_owned(), password(bytes));
+            }
+        }
+        Ok(users)
     }
 
     pub(super) fn revision(&self, key: &RecordKey) -> Fingerprint {
         key.hash(
-            self.0
+            self.passwords
                 .iter()
                 .flat_map(|(user, password)| [user.as_str(), password.as_ref().map_or("", |one| one.as_str())]),
         )
     }
+}
+
+/// A key such as `KAFKA_USERNAME`. Taken for a user, it would get a password that others know.
+fn field_of_login<'a>(files: &[(&'a str, &[u8])]) -> Option<&'a str> {
+    let names = BTreeSet::from_iter(files.iter().map(|(name, _)| name.to_lowercase()));
+    let is_field = |name: &str| match name.strip_suffix("password") {
+        // A service may be called `reset-password`.
+        Some(start) if start.ends_with('-') => names.contains(&format!("{start}user")),
+        Some(_) => true,
+        None => ["username", "user_name", "user-name", "passwords"].iter().any(|end| name.ends_with(end)),
+    };
+    files.iter().map(|(name, _)| *name).find(|name| is_field(&name.to_lowercase()))
 }
 
 fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {

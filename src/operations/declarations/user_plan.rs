@@ -1,6 +1,7 @@
 //! Decides which SCRAM logins to set and to delete.
 //!
-//! **A password is set only if its key is new or has changed, and a login is deleted only if an agent has set it.**
+//! **A password is set only if its key is new or has changed, or if a node has lost it. A login is deleted only if its key
+//! is empty, or if an agent has set it and its key is gone.**
 //!
 //! Without any record, it is unknown which keys are new. A login that was made by hand with another password then stays.
 
@@ -11,8 +12,10 @@ use zeroize::Zeroizing;
 use crate::base::NamedEnum;
 use crate::cluster::FollowedUsers;
 use crate::kafka::{ScramLogin, ScramLogins, ScramMechanism};
-use crate::operations::declarations::mounted_users::MountedUsers;
-use crate::operations::declarations::user_record::{OWN_ITERATIONS, PREFIX, RecordKey, recorded_login};
+use crate::operations::declarations::mounted_users::{CONFIRMATION_PREFIX, MountedUsers};
+use crate::operations::declarations::user_record::{
+    OWN_ITERATIONS, PREFIX, RecordKey, STALE_ITERATIONS, recorded_login,
+};
 
 pub struct UserPlanner<'a> {
     pub settings: &'a FollowedUsers,
@@ -31,6 +34,14 @@ pub struct UserPlan {
     pub changes: Vec<LoginChange>,
     /// By user.
     pub differences: BTreeMap<String, UserDifference>,
+    pub held_back: Option<HeldDeletions>,
+}
+
+/// So many deletions at once that the Secret may be faulty.
+pub struct HeldDeletions {
+    pub users: BTreeSet<String>,
+    /// The key with which the Secret confirms the deletion of exactly these users.
+    pub confirmation: String,
 }
 
 /// What one request must do together.
@@ -49,7 +60,12 @@ pub enum UserDifference {
     OfNodes,
     /// With the cause.
     NoPassword(String),
+    /// Its login was set by hand, so it stays. With the record, whose deletion ends this report.
+    KeyRemoved(ScramLogin),
 }
+
+/// A small Secret must be able to lose most of its users without a confirmation.
+const MIN_HELD_DELETIONS: usize = 3;
 
 impl UserPlanner<'_> {
     /// The logins whose passwords [`Self::plan`] needs to compare.
@@ -57,7 +73,7 @@ impl UserPlanner<'_> {
         if self.logins.keys().any(|login| self.key.has_made(login)) {
             return BTreeSet::new();
         }
-        let mounted = self.logins.keys().filter(|login| self.mounted.0.contains_key(&login.0));
+        let mounted = self.logins.keys().filter(|login| self.mounted.passwords.contains_key(&login.0));
         mounted.filter(|login| !self.is_own(login)).cloned().collect()
     }
 
@@ -72,7 +88,7 @@ impl UserPlanner<'_> {
 
         let mut plan = UserPlan::default();
         let doubtful = self.doubtful_logins();
-        for (user, password) in &self.mounted.0 {
+        for (user, password) in &self.mounted.passwords {
             let difference = match password {
                 _ if self.is_of_nodes(user) => Some(UserDifference::OfNodes),
                 Err(cause) => Some(UserDifference::NoPassword(cause.clone())),
@@ -84,18 +100,19 @@ impl UserPlanner<'_> {
             plan.differences.extend(difference.map(|difference| (user.clone(), difference)));
         }
 
+        let emptied = self.mounted.empty_keys.iter().filter(|user| self.is_of_nodes(user));
+        plan.differences.extend(emptied.map(|user| (user.clone(), UserDifference::OfNodes)));
+
         // After the first record, logins are no longer doubtful. So all of those are recorded first, in one request.
         if plan.changes.iter().any(LoginChange::is_only_record) {
             plan.changes.retain(LoginChange::is_only_record);
             return plan;
         }
 
-        // The record of a login that was changed or deleted by hand stays, in case its key returns unchanged.
-        for (login, mut deletions) in records {
-            if !self.mounted.0.contains_key(&login.0) && !self.is_of_nodes(&login.0) && self.is_own(&login) {
-                deletions.push(login.clone());
-                plan.changes.push(LoginChange { login, password: None, new_record: None, deletions });
-            }
+        let deletions = self.plan_deletions(records, &mut plan.differences);
+        plan.held_back = self.held_back(&deletions);
+        if plan.held_back.is_none() {
+            plan.changes.extend(deletions);
         }
         plan
     }
@@ -103,7 +120,7 @@ impl UserPlanner<'_> {
     /// What [`Self::seen`] is from now on.
     pub fn seen_passwords(&self) -> SeenPasswords {
         let mut seen = SeenPasswords::new();
-        for (user, password) in &self.mounted.0 {
+        for (user, password) in &self.mounted.passwords {
             let Ok(password) = password else { continue };
             for login in self.settings.mechanisms.iter().map(|mechanism| (user.clone(), *mechanism)) {
                 if self.seen.get(&login) == Some(password)
@@ -148,7 +165,7 @@ impl UserPlanner<'_> {
             let record = self.key.record(login, password);
             let found = records_of(login);
             // Two records are from two writers, and either may have been the last. The login is then set again.
-            if found == [record.clone()] {
+            if found == [record.clone()] && !self.is_stale(login) && !self.is_stale(&record) {
                 continue;
             }
             // A further mechanism must not bring back a password that a person has taken away.
@@ -167,8 +184,42 @@ impl UserPlanner<'_> {
         by_hand.first().map(|(_, mechanism)| UserDifference::DeletedByHand(*mechanism))
     }
 
+    /// The record of a login that was changed or deleted by hand stays, in case its key returns unchanged.
+    fn plan_deletions(
+        &self,
+        mut records: BTreeMap<ScramLogin, Vec<ScramLogin>>,
+        differences: &mut BTreeMap<String, UserDifference>,
+    ) -> Vec<LoginChange> {
+        let mut changes = Vec::new();
+        for login in self.logins.keys() {
+            let user = &login.0;
+            if self.mounted.passwords.contains_key(user) || self.is_of_nodes(user) {
+                continue;
+            }
+            let mut deletions = records.remove(login).unwrap_or_default();
+            if self.mounted.empty_keys.contains(user) || (self.is_own(login) && !deletions.is_empty()) {
+                deletions.push(login.clone());
+                changes.push(LoginChange { login: login.clone(), password: None, new_record: None, deletions });
+            } else if let Some(record) = deletions.pop() {
+                differences.insert(user.clone(), UserDifference::KeyRemoved(record));
+            }
+        }
+        changes
+    }
+
+    fn held_back(&self, deletions: &[LoginChange]) -> Option<HeldDeletions> {
+        let users = BTreeSet::from_iter(deletions.iter().map(|change| change.login.0.clone()));
+        let confirmation = format!("{CONFIRMATION_PREFIX}{}", self.key.hash(users.iter().map(String::as_str)).short());
+        let is_most = users.len() >= MIN_HELD_DELETIONS && users.len() > self.mounted.passwords.len();
+        (is_most && !self.mounted.empty_keys.contains(&confirmation)).then_some(HeldDeletions { users, confirmation })
+    }
+
     fn is_own(&self, login: &ScramLogin) -> bool {
-        self.logins.get(login) == Some(&OWN_ITERATIONS)
+        self.logins.get(login) == Some(&OWN_ITERATIONS) || self.is_stale(login)
+    }
+
+    fn is_stale(&self, login: &ScramLogin) -> bool {
+        self.logins.get(login) == Some(&STALE_ITERATIONS)
     }
 
     fn is_of_nodes(&self, user: &str) -> bool {
@@ -179,21 +230,5 @@ impl UserPlanner<'_> {
 impl LoginChange {
     pub fn is_only_record(&self) -> bool {
         self.password.is_none() && self.new_record.is_some()
-    }
-}
-
-impl UserDifference {
-    pub(super) fn describe(&self, user: &str) -> String {
-        let text = match self {
-            Self::SetByHand => {
-                "its password was set by hand, and stays even without its key. Give that a new password".to_owned()
-            }
-            Self::DeletedByHand(mechanism) => {
-                format!("its login with {mechanism} was deleted by hand. Remove its key, or give that a new password")
-            }
-            Self::OfNodes => "nodes or agents may log in with it, so it is never changed. Remove its key".to_owned(),
-            Self::NoPassword(cause) => format!("{cause}, so its login is not changed. Correct the Secret"),
-        };
-        format!("User:{user} of scramUsersFolder: {text}")
     }
 }

@@ -20,10 +20,13 @@ pub struct RecordKey {
 /// One more than the default of Kafka's tools. By this, an agent tells its own passwords from those set by hand.
 pub const OWN_ITERATIONS: i32 = 4097;
 
+/// Marks a login whose deletion has begun, a record whose login must be set again, and a key that must be replaced.
+pub const STALE_ITERATIONS: i32 = 4098;
+
 /// It has the version of the format.
 pub(super) const PREFIX: &str = "kraftlet:v1:";
 
-const KEY_PREFIX: &str = "kraftlet:v1:key:";
+pub(super) const KEY_PREFIX: &str = "kraftlet:v1:key:";
 
 impl RecordKey {
     pub fn new(login: &ScramLogin, server_key: &[u8]) -> Self {

@@ -10,7 +10,7 @@ use crate::agent::{ClusterEndpoints, ConditionLog, SidecarContext, peer_snapshot
 use crate::base::reporting::{BoundedText, HealthCondition};
 use crate::base::{Reason, error_chain};
 use crate::health::{DeclarationSnapshot, Snapshot};
-use crate::kafka::{ConnectionError, KafkaConnection, NodeId};
+use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeId};
 use crate::operations::properties::{Ballot, CLUSTER_WRITERS, ClusterVote, majority_vote};
 use crate::pki::Fingerprint;
 
@@ -48,7 +48,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_RETRY_PAUSE: Duration = Duration::from_secs(20);
 
 /// A change by hand is reported within this time.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -83,10 +83,7 @@ impl<'a> Rounds<'a> {
         }
         let mut endpoints = ClusterEndpoints::default();
         endpoints.refresh(self.context);
-        let endpoint = endpoints.own_broker.ok_or(RoundEnd::NotReady)?;
-        let mut connection = KafkaConnection::open(&endpoint, Instant::now() + REQUEST_TIMEOUT).await?;
-        connection.allow(ROUND_TIMEOUT, REQUEST_TIMEOUT);
-        Ok(connection)
+        open(&endpoints.own_broker.ok_or(RoundEnd::NotReady)?).await
     }
 
     /// Succeeds if this agent may write what it has announced.
@@ -177,12 +174,18 @@ impl<'a> Rounds<'a> {
         self.context.publisher.latest().declarations.get(self.subject).cloned()
     }
 
-    fn set_report(&self, report: Option<DeclarationSnapshot>) {
+    pub(super) fn set_report(&self, report: Option<DeclarationSnapshot>) {
         self.context.publisher.update(|snapshot| {
             snapshot.declarations.remove(self.subject);
             snapshot.declarations.extend(report.map(|report| (self.subject.to_owned(), report)));
         });
     }
+}
+
+pub(super) async fn open(broker: &Endpoint) -> Result<KafkaConnection, RoundEnd> {
+    let mut connection = KafkaConnection::open(broker, Instant::now() + REQUEST_TIMEOUT).await?;
+    connection.allow(ROUND_TIMEOUT, REQUEST_TIMEOUT);
+    Ok(connection)
 }
 
 impl From<ConnectionError> for RoundEnd {

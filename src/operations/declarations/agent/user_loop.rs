@@ -2,8 +2,7 @@
 //!
 //! This file does I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::future::pending;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,19 +10,23 @@ use std::time::Duration;
 use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{Instant, sleep};
 
-use crate::agent::SidecarContext;
-use crate::base::{ReportedError, error_chain};
+use crate::agent::{SidecarContext, config_tool};
 use crate::cluster::FollowedUsers;
-use crate::kafka::{KafkaConnection, METADATA_PARTITION, ScramCredential, ScramLogin, ScramLogins, ScramUpsertion};
-use crate::operations::declarations::agent::rounds::{RoundEnd, RoundReport, Rounds};
+use crate::kafka::{KafkaConnection, ScramLogin, ScramLogins};
+use crate::operations::declarations::agent::login_store::{read_credentials, set_random, unreadable_log, write};
+use crate::operations::declarations::agent::loss_check::LossCheck;
+use crate::operations::declarations::agent::rounds::{CHECK_INTERVAL, RoundEnd, RoundReport, Rounds};
+use crate::operations::declarations::lost_logins::{missing_permanent_logins, with_stale_logins};
 use crate::operations::declarations::mounted_users::MountedUsers;
 use crate::operations::declarations::progress::USERS;
+use crate::operations::declarations::user_advice::{describe, describe_abandoned, describe_held_back};
 use crate::operations::declarations::user_plan::{LoginChange, SeenPasswords, UserPlanner};
 use crate::operations::declarations::user_record::{OWN_ITERATIONS, RecordKey};
-use crate::{cluster, kafka, storage};
+use crate::{cluster, kafka};
 
 struct UserRounds<'a> {
     rounds: Rounds<'a>,
+    loss_check: LossCheck<'a>,
     key: Option<(ScramLogin, RecordKey)>,
     seen: SeenPasswords,
 }
@@ -31,36 +34,58 @@ struct UserRounds<'a> {
 /// The kubelet itself takes up to a minute.
 const READ_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Each takes some milliseconds of CPU time. The next round continues.
-const PASSWORDS_PER_ROUND: usize = 200;
-
 /// Never returns.
 pub(crate) async fn run(context: Rc<SidecarContext>) {
     if !context.channels.roles.is_broker() {
-        return pending().await;
+        return watch_controller(&context).await;
     }
     let mut settings = context.state.followed_users.subscribe();
-    let mut users = UserRounds { rounds: Rounds::new(&context, USERS), key: None, seen: SeenPasswords::new() };
+    let mut users = UserRounds {
+        rounds: Rounds::new(&context, USERS),
+        loss_check: LossCheck::new(&context),
+        key: None,
+        seen: SeenPasswords::new(),
+    };
     let mut last_inputs = None;
     let mut due_at = Instant::now();
     loop {
         let followed = settings.borrow_and_update().clone();
         let Some(followed) = followed else {
-            users.rounds.withdraw();
+            users.withdraw();
             last_inputs = None;
             let _ = settings.changed().await;
             continue;
         };
 
         let folder = followed.folder.clone();
-        let mounted = spawn_blocking(move || read_users(&folder)).await.unwrap_or_else(|error| Err(error.to_string()));
-        let inputs = (followed, mounted);
+        let read = spawn_blocking(move || folder.as_deref().map(read_users));
+        let inputs = (followed, read.await.unwrap_or_else(|error| Some(Err(error.to_string()))));
         if last_inputs.as_ref() != Some(&inputs) || Instant::now() >= due_at {
-            let result = users.run_round(&inputs.0, &inputs.1).await;
+            let result = match &inputs.1 {
+                Some(mounted) => users.run_round(&inputs.0, mounted).await,
+                None => users.run_round_without_folder().await,
+            };
             due_at = Instant::now() + users.rounds.finish(result);
             last_inputs = Some(inputs);
         }
         sleep(READ_INTERVAL.min(due_at.saturating_duration_since(Instant::now()))).await;
+    }
+}
+
+/// A dedicated controller has no Secret, and only looks for lost logins.
+async fn watch_controller(context: &SidecarContext) {
+    let mut loss_check = LossCheck::new(context);
+    loop {
+        let has_folder = context.state.followed_users.borrow().as_ref().is_some_and(|users| users.folder.is_some());
+        if !has_folder {
+            loss_check.report(&ScramLogins::new());
+        } else if Instant::now() >= loss_check.due_at
+            && let Err(RoundEnd::Waits(cause)) = loss_check.run_on_controller().await
+        {
+            tracing::warn!("cannot compare the SCRAM logins of this controller with those of a broker: {cause}");
+            loss_check.due_at = Instant::now() + CHECK_INTERVAL;
+        }
+        sleep(READ_INTERVAL).await;
     }
 }
 
@@ -72,20 +97,35 @@ fn read_users(folder: &Path) -> Result<MountedUsers, String> {
 }
 
 impl UserRounds<'_> {
+    fn withdraw(&self) {
+        self.rounds.withdraw();
+        self.loss_check.report(&ScramLogins::new());
+    }
+
+    /// A deletion by hand needs the permanent logins too. Nothing is declared, so a failure is not a condition.
+    async fn run_round_without_folder(&self) -> Result<RoundReport, RoundEnd> {
+        self.rounds.set_report(None);
+        self.loss_check.report(&ScramLogins::new());
+        let round = async {
+            let mut connection = self.rounds.connect().await?;
+            let logins = connection.scram_logins().await?;
+            set_random(&mut connection, &missing_permanent_logins(&logins)).await?;
+            connection.close().await;
+            Ok(describe_abandoned(&logins, &config_tool(self.rounds.context)))
+        };
+        match round.await {
+            Ok(abandoned) => Ok(RoundReport { differences: Vec::from_iter(abandoned), ..RoundReport::default() }),
+            Err(RoundEnd::Waits(_)) => Err(RoundEnd::NotWriter),
+            Err(end) => Err(end),
+        }
+    }
+
     async fn run_round(
         &mut self,
         settings: &FollowedUsers,
         mounted: &Result<MountedUsers, String>,
     ) -> Result<RoundReport, RoundEnd> {
         self.announce(mounted.as_ref().ok());
-        let mounted = match mounted {
-            Ok(mounted) if !settings.mechanisms.is_empty() => mounted,
-            unusable => {
-                let cause = unusable.as_ref().err().map_or("no listener has SCRAM", String::as_str);
-                return Err(RoundEnd::Waits(cause.to_owned()));
-            }
-        };
-
         let mut connection = self.rounds.connect().await?;
         let result = self.apply(&mut connection, settings, mounted).await;
         connection.close().await;
@@ -94,16 +134,20 @@ impl UserRounds<'_> {
 
     fn announce(&mut self, mounted: Option<&MountedUsers>) {
         let revision = mounted.zip(self.key.as_ref()).map(|(mounted, (_, key))| mounted.revision(key));
-        self.rounds.announce(revision, mounted.map_or(0, |mounted| mounted.0.len()));
+        self.rounds.announce(revision, mounted.map_or(0, |mounted| mounted.passwords.len()));
     }
 
     async fn apply(
         &mut self,
         connection: &mut KafkaConnection,
         settings: &FollowedUsers,
-        mounted: &MountedUsers,
+        mounted: &Result<MountedUsers, String>,
     ) -> Result<RoundReport, RoundEnd> {
-        let logins = connection.scram_logins().await?;
+        if settings.mechanisms.is_empty() {
+            return Err(RoundEnd::Waits("no listener has SCRAM".to_owned()));
+        }
+        let logins = self.protected_logins(connection).await?;
+        let mounted = mounted.as_ref().map_err(|cause| RoundEnd::Waits(cause.clone()))?;
         self.update_key(&logins).await?;
         self.announce(Some(mounted));
         let Some((_, key)) = &self.key else { return self.create_key(connection).await };
@@ -111,17 +155,13 @@ impl UserRounds<'_> {
 
         self.rounds.vote().await?;
         // Another agent may have written during the vote.
-        let logins = connection.scram_logins().await?;
+        let logins = with_stale_logins(connection.scram_logins().await?);
         let planner = UserPlanner { settings, mounted, key, logins: &logins, seen: &self.seen };
-        let mut matching = BTreeSet::new();
-        for (login, credential) in read_credentials(self.rounds.context, planner.doubtful_logins()).await {
-            if matches!(mounted.0.get(&login.0), Some(Ok(password)) if credential.has_password(password)) {
-                matching.insert(login);
-            }
-            yield_now().await;
-        }
+        let matching = matching_logins(self.rounds.context, &planner).await?;
         let plan = planner.plan(|login, _| matching.contains(login));
 
+        let tool = config_tool(self.rounds.context);
+        let differences = plan.differences.iter().map(|(user, difference)| describe(user, difference, &tool));
         let unsettled =
             BTreeSet::from_iter(plan.changes.iter().map(|change| &change.login.0).chain(plan.differences.keys()));
         let is_first_record = plan.changes.iter().any(LoginChange::is_only_record);
@@ -129,13 +169,24 @@ impl UserRounds<'_> {
             applied: if is_first_record {
                 0
             } else {
-                mounted.0.keys().filter(|user| !unsettled.contains(user)).count()
+                mounted.passwords.keys().filter(|user| !unsettled.contains(user)).count()
             },
-            differences: plan.differences.iter().map(|(user, difference)| difference.describe(user)).collect(),
+            differences: plan.held_back.iter().map(describe_held_back).chain(differences).collect(),
             changes: write(connection, &plan.changes).await?,
             has_written: !plan.changes.is_empty(),
             may_succeed_later: false,
         })
+    }
+
+    /// The logins, once they include the permanent ones. A node that has just lost its logins lacks those too.
+    async fn protected_logins(&mut self, connection: &mut KafkaConnection) -> Result<ScramLogins, RoundEnd> {
+        let is_protected = |logins: &ScramLogins| missing_permanent_logins(logins).is_empty();
+        let mut logins = connection.scram_logins().await?;
+        if !is_protected(&logins) || Instant::now() >= self.loss_check.due_at {
+            self.loss_check.run(connection).await?;
+            logins = connection.scram_logins().await?;
+        }
+        if is_protected(&logins) { Ok(logins) } else { Err(RoundEnd::NotReady) }
     }
 
     async fn update_key(&mut self, logins: &ScramLogins) -> Result<(), RoundEnd> {
@@ -146,10 +197,8 @@ impl UserRounds<'_> {
         }
         let Some(login) = login else { return Ok(()) };
 
-        let credential = read_credentials(self.rounds.context, [login.clone()].into()).await.remove(login);
-        let credential =
-            credential.ok_or_else(|| RoundEnd::Waits("the agent cannot read its metadata log".to_owned()))?;
-        self.key = Some((login.clone(), RecordKey::new(login, &credential.server_key)));
+        let credential = read_credentials(self.rounds.context).await?.remove(login).flatten();
+        self.key = Some((login.clone(), RecordKey::new(login, &credential.ok_or_else(unreadable_log)?.server_key)));
         Ok(())
     }
 
@@ -157,70 +206,30 @@ impl UserRounds<'_> {
     async fn create_key(&self, connection: &mut KafkaConnection) -> Result<RoundReport, RoundEnd> {
         self.rounds.vote().await.map_err(|end| if let RoundEnd::NotWriter = end { RoundEnd::NotReady } else { end })?;
         let login = RecordKey::new_login(&kafka::random_bytes::<16>()?);
-        send(connection, &[], &[ScramUpsertion::random(login, OWN_ITERATIONS)?]).await?;
+        set_random(connection, &[(login, OWN_ITERATIONS)].into()).await?;
         Ok(RoundReport { has_written: true, ..RoundReport::default() })
     }
 }
 
-/// Reads the whole metadata, which happens once after a start, and once for the first records.
-async fn read_credentials(
+/// Those of the doubtful logins that have the password of their key.
+async fn matching_logins(
     context: &SidecarContext,
-    logins: BTreeSet<ScramLogin>,
-) -> BTreeMap<ScramLogin, ScramCredential> {
-    if logins.is_empty() {
-        return BTreeMap::new();
+    planner: &UserPlanner<'_>,
+) -> Result<BTreeSet<ScramLogin>, RoundEnd> {
+    let doubtful = planner.doubtful_logins();
+    let mut matching = BTreeSet::new();
+    if doubtful.is_empty() {
+        return Ok(matching);
     }
-    let folder = context.inputs.as_ref().and_then(|inputs| inputs.cluster.metadata_folder_of(&inputs.node));
-    let Some(folder) = folder else { return BTreeMap::new() };
-    let read = spawn_blocking(move || storage::read_scram_credentials(&folder.join(METADATA_PARTITION), &logins));
-    read.await.unwrap_or_default()
-}
-
-/// Returns what was changed.
-async fn write(connection: &mut KafkaConnection, changes: &[LoginChange]) -> Result<Vec<String>, RoundEnd> {
-    let mut named = BTreeSet::new();
-    let mut done = Vec::new();
-    let mut deletions = Vec::new();
-    let mut upsertions = Vec::new();
-    for change in changes {
-        let (user, mechanism) = &change.login;
-        // A request may name a user only once, so its other mechanism follows in the next round.
-        if !change.is_only_record() && (done.len() == PASSWORDS_PER_ROUND || !named.insert(user)) {
-            continue;
+    let credentials = read_credentials(context).await?;
+    for login in doubtful {
+        if let (Some(Some(credential)), Some(Ok(password))) =
+            (credentials.get(&login), planner.mounted.passwords.get(&login.0))
+            && credential.has_password(password)
+        {
+            matching.insert(login);
         }
-
-        deletions.extend(change.deletions.iter().cloned());
-        if let Some(record) = &change.new_record {
-            upsertions.push(ScramUpsertion::random(record.clone(), OWN_ITERATIONS)?);
-        }
-        if let Some(password) = &change.password {
-            upsertions.push(ScramUpsertion::new(change.login.clone(), password, OWN_ITERATIONS)?);
-            done.push(format!("set {mechanism} of User:{user}"));
-            // The agent answers probes on the same thread.
-            yield_now().await;
-        } else if !change.is_only_record() {
-            done.push(format!("deleted {mechanism} of User:{user}"));
-        }
+        yield_now().await;
     }
-    if !changes.is_empty() {
-        send(connection, &deletions, &upsertions).await?;
-    }
-    Ok(done)
-}
-
-async fn send(
-    connection: &mut KafkaConnection,
-    deletions: &[ScramLogin],
-    upsertions: &[ScramUpsertion],
-) -> Result<(), RoundEnd> {
-    match connection.alter_scram_logins(deletions, upsertions).await?.pop_first() {
-        Some((user, error)) => Err(RoundEnd::Waits(format!("User:{user} was rejected: {error}"))),
-        None => Ok(()),
-    }
-}
-
-impl From<ReportedError> for RoundEnd {
-    fn from(error: ReportedError) -> Self {
-        Self::Waits(error_chain(&error))
-    }
+    Ok(matching)
 }
