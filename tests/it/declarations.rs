@@ -1,9 +1,12 @@
 //! Entries of `topics` in the webhook, in `inject --check` and in `init`, and the files of `scramUsersFolder`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
 
+use std::collections::BTreeMap;
+
 use kraftlet::cluster::{FollowedUsers, ServerProperties, parse_settings};
 use kraftlet::inject::{ManifestInputs, check_files};
-use kraftlet::operations::declarations::MountedUsers;
+use kraftlet::kafka::ScramMechanism;
+use kraftlet::operations::declarations::{MountedUsers, RecordKey, UserPlanner};
 use serde_json::{Value, json};
 
 use crate::settings_changes::{assert_refused, commit, config_map, update};
@@ -75,6 +78,57 @@ fn folder_that_is_no_list_of_users_changes_nothing() {
     {
         assert!(MountedUsers::new(files).err().unwrap().contains(want));
     }
+}
+
+#[test]
+fn secret_of_one_login_is_recognised() {
+    let is_refused =
+        |keys: &[&str]| MountedUsers::new(&Vec::from_iter(keys.iter().map(|key| (*key, &b"x"[..])))).is_err();
+    for key in ["KAFKA_USERNAME", "sasl.username", "saslUserName", "user-name", "KAFKA_PASSWORD", "client-passwords"] {
+        assert!(is_refused(&["ann", key]), "{key}");
+    }
+    assert!(is_refused(&["sasl-user", "sasl-password"]));
+    assert!(!is_refused(&["orders-user", "user", "reset-password", "password-service", "username-checker"]));
+}
+
+/// The users whose logins are deleted, and the key that would confirm deletions that are held back. Kafka has the
+/// users `node`, `kraftlet:v1:keep` and those in `existing`, which were all set by hand.
+fn deletions(existing: &[&str], files: &[(&str, &str)]) -> (Vec<String>, Option<String>) {
+    let mechanism = ScramMechanism::Sha512;
+    let settings =
+        &FollowedUsers { folder: None, mechanisms: [mechanism].into(), of_nodes: ["node".to_owned()].into() };
+    let mounted = &MountedUsers::new(&Vec::from_iter(files.iter().map(|(key, text)| (*key, text.as_bytes())))).unwrap();
+    let users = existing.iter().chain(&["node", "kraftlet:v1:keep"]);
+    let logins = &users.map(|user| (((*user).to_owned(), mechanism), 4096)).collect();
+    let key = &RecordKey::new(&("kraftlet:v1:key:1".to_owned(), mechanism), b"key");
+
+    let plan = UserPlanner { settings, mounted, key, logins, seen: &BTreeMap::new() }.plan(|_, _| false);
+    let deleted = plan.changes.into_iter().flat_map(|change| change.deletions).map(|(user, _)| user);
+    (deleted.collect(), plan.held_back.map(|held| held.confirmation))
+}
+
+#[test]
+fn empty_key_spares_nodes_and_bookkeeping() {
+    let (deleted, held_back) =
+        deletions(&["a", "b"], &[("a", ""), ("node", ""), ("kraftlet:v1:keep", ""), ("new", "")]);
+    assert_eq!(deleted, ["a"]);
+    assert_eq!(held_back, None);
+}
+
+#[test]
+fn deletion_of_most_users_needs_its_confirmation() {
+    let existing = ["a", "b", "c", "d"];
+    let emptied = [("a", ""), ("b", ""), ("c", "")];
+    let with = |more: &[(&str, &str)]| deletions(&existing, &[&emptied, more].concat());
+    assert_eq!(deletions(&existing, &emptied[..2]).0, ["a", "b"]);
+    assert_eq!(with(&[("x", "1"), ("y", "1"), ("z", "1")]).0, ["a", "b", "c"]);
+
+    let (deleted, confirmation) = with(&[("x", "1"), ("y", "1")]);
+    assert!(deleted.is_empty());
+    let confirmation = confirmation.unwrap();
+    assert_eq!(with(&[(&confirmation, "")]).0, ["a", "b", "c"]);
+    assert_eq!(with(&[(&confirmation, "true")]).0, ["a", "b", "c"]);
+    assert!(with(&[(&confirmation, ""), ("d", "")]).0.is_empty());
 }
 
 #[test]

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftlet::cluster::{FollowedUsers, TopicSettings};
 use kraftlet::kafka::{ConfigValues, ScramLogin, ScramLogins, ScramMechanism};
 use kraftlet::operations::declarations::{
-    LoginChange, MountedUsers, OWN_ITERATIONS, ObservedTopic, RecordKey, TopicDifference, UserPlanner, plan_topic,
+    LoginChange, MountedUsers, OWN_ITERATIONS, ObservedTopic, RecordKey, STALE_ITERATIONS, TopicDifference,
+    UserPlanner, plan_repair, plan_topic, with_stale_logins,
 };
 use zeroize::Zeroizing;
 
@@ -131,12 +132,27 @@ impl LoginModel {
             &(format!("kraftlet:v1:key:{}", self.key_number), ScramMechanism::Sha256),
             &self.key_number.to_be_bytes(),
         );
-        let logins =
-            &ScramLogins::from_iter(self.stored.iter().map(|(login, (_, iterations))| (login.clone(), *iterations)));
+        let logins = &with_stale_logins(self.logins());
         self.seen = UserPlanner { settings, mounted, key, logins, seen: &self.seen }.seen_passwords();
         UserPlanner { settings, mounted, key, logins, seen: &self.seen }
             .plan(|login, password| self.stored[login].0 == password)
             .changes
+    }
+
+    fn logins(&self) -> ScramLogins {
+        self.stored.iter().map(|(login, (_, iterations))| (login.clone(), *iterations)).collect()
+    }
+
+    /// The writer's node loses the Secret's logins and their records, and its agent begins the repair.
+    fn lose_own_logins(&mut self) {
+        let expected = self.logins();
+        let mut lost = expected.clone();
+        lost.retain(|_, iterations| *iterations == OWN_ITERATIONS);
+        let repair = plan_repair(&expected, &lost);
+        // A login without a record cannot be restored.
+        let stale = with_stale_logins(repair.clone());
+        self.stored.retain(|login, _| stale.get(login) != Some(&STALE_ITERATIONS));
+        self.stored.extend(repair.into_iter().map(|(record, iterations)| (record, (String::new(), iterations))));
     }
 
     fn apply(&mut self, changes: Vec<LoginChange>) {
@@ -177,7 +193,7 @@ fn login_is_that_of_the_last_change_of_key_or_by_hand() {
     for seed in 0..SEEDS / 5 {
         let dice = &mut SeededRandom::new(seed, 1);
         let mut settings =
-            FollowedUsers { folder: "/".into(), mechanisms: [USED].into(), of_nodes: ["node".to_owned()].into() };
+            FollowedUsers { folder: None, mechanisms: [USED].into(), of_nodes: ["node".to_owned()].into() };
         let mut model = LoginModel::default();
         model.secret.insert("first", "first".to_owned());
         model.settle(&settings);
@@ -187,7 +203,7 @@ fn login_is_that_of_the_last_change_of_key_or_by_hand() {
             let user = *pick(dice, &["ann", "bob", "node"]);
             let login = (user.to_owned(), USED);
             let password = format!("password-{step}");
-            let action = dice.between(0, 10);
+            let action = dice.between(0, 13);
             match action {
                 0..=2 => {
                     let stays = model.is_unknown(&login);
@@ -221,6 +237,22 @@ fn login_is_that_of_the_last_change_of_key_or_by_hand() {
                 }
                 7 => model.key_number += 1,
                 8 => model.seen.clear(),
+                9 => model.lose_own_logins(),
+                10 if user != "node" => {
+                    model.secret.insert(user, String::new());
+                    model.settle(&settings);
+                    model.secret.remove(user);
+                    want.remove(user);
+                }
+                // A deletion is interrupted after its first request, and the key returns.
+                11 => {
+                    if let Some(password) = model.secret.remove(user) {
+                        for change in model.plan(&settings) {
+                            model.stored.insert(change.login, (String::new(), STALE_ITERATIONS));
+                        }
+                        model.secret.insert(user, password);
+                    }
+                }
                 _ if settings.mechanisms.len() == 1 => drop(settings.mechanisms.insert(ScramMechanism::Sha256)),
                 _ => drop(settings.mechanisms.remove(&ScramMechanism::Sha256)),
             }

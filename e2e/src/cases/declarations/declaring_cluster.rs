@@ -28,7 +28,7 @@ pub(super) const MONTH: &str = "2592000000";
 pub(super) const YEAR: &str = "31536000000";
 pub(super) const DAY: &str = "86400000";
 
-/// The default keeps a record of ten days. Kafka checks that often, and soon writes snapshots.
+/// The default keeps a record of ten days. Kafka checks that often.
 const SETTINGS: &str = r#"listeners:
 - {name: CONTROLLER, port: 9093, for: [controllers]}
 - {name: INTERNAL, port: 9091, for: [brokers]}
@@ -40,15 +40,25 @@ properties:
   all:
     log.retention.hours: 480
     log.retention.check.interval.ms: 500
-    metadata.log.max.record.bytes.between.snapshots: 4096
 "#;
 
 impl<'a> DeclaringCluster<'a> {
     pub(super) fn start(context: &'a CaseContext<'a>, release: &str, layout: SmallLayout) -> Result<Self> {
+        let mut declaring = Self::new(context, release, layout, "")?;
+        declaring.cluster.bring_up()?;
+        declaring.cluster.start_sidecars()?;
+        Ok(declaring)
+    }
+
+    /// Starts no process. `properties` are further lines for `properties.all`.
+    pub(super) fn new(
+        context: &'a CaseContext<'a>,
+        release: &str,
+        layout: SmallLayout,
+        properties: &str,
+    ) -> Result<Self> {
         let delay = if release.starts_with("3.7") { "" } else { "    log.initial.task.delay.ms: 5000\n" };
-        let mut cluster = small_cluster(context, release, layout, &format!("{LOCAL_CA}{SETTINGS}{delay}"))?;
-        cluster.bring_up()?;
-        cluster.start_sidecars()?;
+        let cluster = small_cluster(context, release, layout, &format!("{LOCAL_CA}{SETTINGS}{delay}{properties}"))?;
         Ok(Self { context, cluster, counter: 0 })
     }
 

@@ -7,12 +7,19 @@ use kraftlet::kafka::ConfigResource;
 
 use crate::cases::declarations::declaring_cluster::{DAY, DeclaringCluster, MONTH, YEAR};
 use crate::cases::declarations::users::{delete_by_hand, set_by_hand};
+use crate::cluster::settings::SmallLayout;
+use crate::harness::case::CaseContext;
 use crate::wait;
 
 const FIRST: &str = "demo-0";
 const USERS: [(&str, &str); 3] = [("ann", "a3"), ("bob", "b1"), ("eve", "e1")];
 
-pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+const FREQUENT_SNAPSHOTS: &str = "    metadata.log.max.record.bytes.between.snapshots: 4096\n";
+
+pub(super) fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
+    let declaring = &mut DeclaringCluster::new(context, release, SmallLayout::Combined(3), FREQUENT_SNAPSHOTS)?;
+    declaring.cluster.bring_up()?;
+    declaring.cluster.start_sidecars()?;
     declaring.commit(&orders(DAY, "prices"), 1)?;
     declaring.change_secret(&[("ann", "a1")], 1)?;
     stale_writer_waits(declaring)?;

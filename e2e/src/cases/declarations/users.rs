@@ -2,10 +2,11 @@
 
 use std::fs;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::cases::declarations::declaring_cluster::DeclaringCluster;
 use crate::cases::declarations::topics::verify_no_names;
+use crate::wait;
 
 const ODD: &str = r#"a"b'c\n d;%s ü\"#;
 
@@ -57,8 +58,61 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     verify_no_names(declaring, &differences, &["ann", "bob"])?;
     declaring.verify_logins(&[("ann", "by-hand", true), ("bob", "b1", false), ("other", "o2", false)])?;
 
+    remove_logins_set_by_hand(declaring)?;
+    remove_most_users(declaring)?;
+
     declaring.change_secret(&[("ann", "a3"), ("bob", "b2")], 2)?;
     fs::remove_file(declaring.cluster.first_broker()?.folder.join("users"))?;
     declaring.expect_report("scramUsersFolder", is_missing)?;
+
+    declaring.cluster.edit_settings(|text| text.replace("\nscramUsersFolder:", "\n# scramUsersFolder:"))?;
+    let abandoned = expect_condition(declaring, "3 principals (ann, bob, marker) can still log in")?;
+    declaring.run_cure(&abandoned, "was removed from the settings")?;
+    expect_no_condition(declaring, "can still log in")?;
     declaring.verify_logins(&[("ann", "a3", true), ("bob", "b2", true), ("tool", "t1", true)])
+}
+
+fn remove_logins_set_by_hand(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.tools(&set_by_hand("unlisted", "u1"))?;
+    let differences = declaring.change_secret(&[("unlisted", "")], 0)?;
+    verify_no_names(declaring, &differences, &["ann"])?;
+    declaring.verify_logins(&[("unlisted", "u1", false), ("ann", "by-hand", true)])?;
+
+    declaring.run_cure(&differences, "User:ann of scramUsersFolder: its key was removed, but it can still log in")?;
+    let differences = declaring.change_secret(&[], 0)?;
+    declaring.context.verify_observed("the report has ended", !differences.contains("User:ann"), differences)?;
+    declaring.verify_logins(&[("ann", "by-hand", true)])?;
+
+    declaring.change_secret(&[("ann", "\n")], 0)?;
+    declaring.verify_logins(&[("ann", "by-hand", false)])
+}
+
+fn remove_most_users(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    declaring.change_secret(&[("x", "x1"), ("y", "y1"), ("z", "z1")], 3)?;
+    let differences = declaring.change_secret(&[("x", ""), ("y", "")], 0)?;
+    let held_back = declaring.expect_difference(&differences, "the deletion of 3 principals (x, y, z) is held back")?;
+    declaring.verify_logins(&[("x", "x1", true), ("y", "y1", true), ("z", "z1", true)])?;
+
+    let confirmation = held_back.split(' ').find(|word| word.starts_with("kraftlet-")).context("no key is printed")?;
+    declaring.change_secret(&[("x", ""), ("y", ""), (confirmation, "")], 0)?;
+    declaring.verify_logins(&[("x", "x1", false), ("y", "y1", false), ("z", "z1", false)])
+}
+
+fn messages(declaring: &DeclaringCluster<'_>) -> Result<String> {
+    let status = declaring.cluster.first_broker()?.agent()?.status()?;
+    let conditions = status["conditions"].as_array().into_iter().flatten();
+    Ok(Vec::from_iter(conditions.filter_map(|condition| condition["message"].as_str())).join("\n"))
+}
+
+fn expect_condition(declaring: &DeclaringCluster<'_>, want: &str) -> Result<String> {
+    wait::until(want, || {
+        messages(declaring).and_then(|all| wait::holds(all.contains(want), || all.clone()).map(|()| all))
+    })
+}
+
+fn expect_no_condition(declaring: &DeclaringCluster<'_>, text: &str) -> Result<()> {
+    declaring.context.eventually(&format!("no condition has {text:?}"), || {
+        let all = messages(declaring)?;
+        wait::holds(!all.contains(text), || all)
+    })
 }

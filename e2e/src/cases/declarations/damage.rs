@@ -1,0 +1,95 @@
+//! The steps by which a node loses its SCRAM logins (KAFKA-20774), with Kafka's default settings for snapshots.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use kraftlet::kafka::{ConfigResource, ConfigUpdate, METADATA_PARTITION};
+
+use crate::cases::declarations::users::{delete_by_hand, set_by_hand};
+use crate::cluster::TestCluster;
+use crate::cluster::tools::run_tools;
+use crate::harness::case::CaseContext;
+use crate::kraftlet_client::KraftletClient;
+use crate::wait;
+
+/// Its hash falls into the first bucket of a `HashMap`. With other names, a deletion causes the loss only by chance.
+pub(super) const VISITED_FIRST: &str = "app35489";
+
+/// A login that is made by hand, so no agent can restore it.
+pub(super) const TOOL: (&str, &str) = ("tool", "by-hand");
+
+/// Until its next snapshot, each node that restarts loses [`TOOL`]. The cluster must have had no login.
+pub(crate) fn prepare_loss(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let commands = [set_by_hand(VISITED_FIRST, "any"), set_by_hand(TOOL.0, TOOL.1), delete_by_hand(VISITED_FIRST)];
+    run_tools(context, cluster, &commands.concat()).map(drop)
+}
+
+/// After this, the controllers of these pods lack the logins too. The leader is another node.
+pub(crate) fn complete_loss(cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
+    pods.iter().try_for_each(|pod| restart(cluster, pod))?;
+    write_until_snapshots(cluster)?;
+    pods.iter().try_for_each(|pod| restart(cluster, pod))?;
+    wait::until("an intact controller leads", || {
+        let leader = cluster.pod_of(cluster.client()?.leader()?)?;
+        let is_damaged = pods.contains(&leader.as_str());
+        if is_damaged {
+            restart(cluster, &leader)?;
+        }
+        wait::holds(!is_damaged, || leader)
+    })
+}
+
+/// Deletes [`TOOL`], and waits until the Kafka of each of these pods has exited for that reason.
+pub(crate) fn crash(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
+    run_tools(context, cluster, &delete_by_hand(TOOL.0))?;
+    for pod in pods {
+        let kafka = &mut cluster.node_mut(pod)?.kafka;
+        kafka.wait()?;
+        context
+            .verify_that(&format!("{pod} crashes"), kafka.check_logged(0, &["Unable to find credential to delete"]))?;
+    }
+    Ok(())
+}
+
+/// Restarts Kafka, and replaces the whole pod if it has a sidecar.
+pub(super) fn restart(cluster: &mut TestCluster, pod: &str) -> Result<()> {
+    let node = cluster.node_mut(pod)?;
+    let lines = node.kafka.log_lines();
+    if node.sidecar.pid().is_ok() {
+        cluster.stop_pod(pod)?;
+        cluster.start_pod(pod)?;
+    } else {
+        node.kafka.stop()?;
+        cluster.start_kafka(pod)?;
+    }
+    let kafka = &cluster.node(pod)?.kafka;
+    wait::until("Kafka has started", || kafka.check_logged(lines, &["Kafka Server started"]))?;
+    cluster.wait_for_all_brokers()?;
+    cluster.client()?.wait_caught_up(&cluster.voter_ids()?)
+}
+
+/// Stands in for an hour of waiting: Kafka also writes a snapshot after 20 MiB of metadata.
+pub(super) fn write_until_snapshots(cluster: &TestCluster) -> Result<()> {
+    let newest = |pod: &String| -> Result<Option<PathBuf>> {
+        let files = fs::read_dir(cluster.node(pod)?.data_folder().join(METADATA_PARTITION))?.flatten();
+        Ok(files.map(|file| file.path()).filter(|path| path.extension().is_some_and(|end| end == "checkpoint")).max())
+    };
+    let before = cluster.pods().iter().map(newest).collect::<Result<Vec<_>>>()?;
+
+    let node = cluster.first_broker()?;
+    let names = Vec::from_iter((0..100).map(|number| format!("padding-{number}")));
+    wait::until("each node has written a snapshot", || {
+        let value = format!("{}{}", cluster.programs.random_id()?, "x".repeat(30_000));
+        let update = |name| ConfigUpdate {
+            resource: ConfigResource::ClientMetrics(name),
+            values: vec![("metrics", Some(value.clone()))],
+        };
+        let updates = Vec::from_iter(names.iter().map(String::as_str).map(update));
+        let client = KraftletClient::read(&node.store_folder())?;
+        client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_configs(&updates).await)?;
+
+        let now = cluster.pods().iter().map(newest).collect::<Result<Vec<_>>>()?;
+        wait::holds(now.iter().zip(&before).all(|(now, before)| now > before), || format!("{now:?}"))
+    })
+}
