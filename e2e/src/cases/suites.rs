@@ -35,6 +35,7 @@ const GATE: &[&str] = &[
     "java/retention-oracle",
     "java/golden-files/4.4.0",
     "java/config-names/4.4.0",
+    "java/scram-order/4.4.0",
     "kafka/formation/3.9.2-dedicated-static-admin-api",
     "kafka/engine/4.4.0",
     "kafka/reload/combined-with-logins",
@@ -46,6 +47,7 @@ const GATE: &[&str] = &[
     "kafka/retention/4.4.0/records",
     "kafka/rights/4.4.0",
     "kafka/declarations/4.4.0-dedicated",
+    "kafka/declarations/4.4.0-restarts",
     "kafka/logins",
     "faults/fixed-seed",
 ];

@@ -74,7 +74,7 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
 
 fn remove_logins_set_by_hand(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.tools(&set_by_hand("unlisted", "u1"))?;
-    let differences = declaring.change_secret(&[("unlisted", "")], 0)?;
+    let differences = declaring.change_secret(&[("unlisted", ""), ("bob", "b1")], 0)?;
     verify_no_names(declaring, &differences, &["ann"])?;
     declaring.verify_logins(&[("unlisted", "u1", false), ("ann", "by-hand", true)])?;
 
