@@ -124,7 +124,8 @@
 //!    first moves an older metadata log aside (`src/operations/recovery/node_start.rs`).
 //! 2. kraftlet never writes to a log directory of another node or cluster, and never deletes Kafka's data. Only
 //!    two commands delete a volume: `replace` while other nodes have its data (`src/operations/replacement`), and `remove`
-//!    after its cluster is uninstalled (`src/operations/life`).
+//!    after its cluster is uninstalled (`src/operations/life`). Only one repair adds to a snapshot that Kafka has
+//!    written (`src/storage/snapshot_repair.rs`).
 //! 3. An empty disk of a controller is not formatted while committed metadata could be lost
 //!    (`src/storage/empty_disk.rs`), nor that of a broker while Kafka could elect its empty replicas
 //!    (`src/storage/broker_disk.rs`). A disk that is known to be outdated waits as well (`src/storage/outdated_disk.rs`), and

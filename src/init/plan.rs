@@ -9,7 +9,7 @@ use std::path::Path;
 
 use crate::base::disk::DiskStep;
 use crate::base::yaml::YamlNode;
-use crate::base::{Finding, disk};
+use crate::base::{Finding, Reason, disk};
 use crate::init::certificates::NodeCertificates;
 use crate::init::peers::Peers;
 use crate::init::run_files::FOLDER_MODE;
@@ -20,7 +20,7 @@ use crate::node::{CheckedCertificate, NodeInputs};
 use crate::operations::access;
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, both};
-use crate::storage::{DesiredStorage, ObservedStorage, StoragePlan};
+use crate::storage::{DesiredStorage, ObservedStorage, StoragePlan, plan_snapshot_repair};
 
 pub(super) struct InitPlanner<'a> {
     pub inputs: &'a NodeInputs,
@@ -58,6 +58,14 @@ impl InitPlanner<'_> {
         let jars_and_storage = both(self.plan_jars(), self.plan_storage(&log_dirs, &certificates));
         let (jar_steps, mut storage) = certificates.with_failures(jars_and_storage)?;
         storage.notes.extend(self.check_outdated_disk(&certificates)?);
+        if log_dirs.wanted.roles.is_controller()
+            && let Some(step) = plan_snapshot_repair(&log_dirs.wanted.metadata_log_dir)
+        {
+            let message =
+                "the metadata snapshot had lost SCRAM logins whose deletion would crash Kafka, and is repaired";
+            storage.notes.push(Finding::warning(Reason::DeclarationNotApplied, message.to_owned()));
+            storage.steps.push(step);
+        }
         node::check_first_start(self.inputs, &storage)?;
         node::check_first_trust(self.inputs, &storage, &certificates.checked)?;
 

@@ -11,7 +11,7 @@ use crate::cluster::{ScramUserSettings, is_placeholder};
 use crate::kafka;
 use crate::kafka::{ClusterId, MetadataRecord, ScramCredential, ScramMechanism};
 use crate::node::{NodeInputs, read_password};
-use crate::operations::declarations::permanent_credential;
+use crate::operations::declarations::{OWN_ITERATIONS, PERMANENT_USER};
 use crate::program::{CommandError, Exit};
 use crate::storage::{DesiredStorage, StoragePlan};
 
@@ -24,7 +24,8 @@ pub(super) fn plan_with_scram_users(
     let mut wanted = wanted.clone();
     // They must precede all users that may be deleted.
     let mechanisms = BTreeSet::from_iter(inputs.cluster.scram_users.iter().filter_map(|user| mechanism(user).ok()));
-    let permanent = mechanisms.into_iter().map(permanent_credential);
+    let permanent =
+        mechanisms.into_iter().map(|one| ScramCredential::without_password(one, PERMANENT_USER, OWN_ITERATIONS));
     wanted.bootstrap_records.extend(permanent.map(MetadataRecord::UserScramCredential));
 
     let mut missing = Vec::new();

@@ -15,7 +15,7 @@ pub(crate) mod testing;
 
 pub use formats::checkpoint::{
     BOOTSTRAP_CHECKPOINT, Checkpoint, FIRST_SNAPSHOT, METADATA_PARTITION, decode_checkpoint,
-    encode_bootstrap_checkpoint, encode_first_snapshot,
+    encode_bootstrap_checkpoint, encode_first_snapshot, extend_snapshot,
 };
 pub use formats::config_names::{
     ConfigLineEffect, broker_key_of, config_key, config_line_effect, dynamic_keys, expected_value,

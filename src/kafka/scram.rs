@@ -156,6 +156,19 @@ impl ScramKeys {
 }
 
 impl ScramCredential {
+    /// No password has a hash of zeros.
+    pub fn without_password(mechanism: ScramMechanism, name: &str, iterations: i32) -> Self {
+        let zeros = || vec![0; mechanism.key_bytes()];
+        Self {
+            mechanism,
+            name: name.to_owned(),
+            salt: zeros(),
+            stored_key: zeros().into(),
+            server_key: zeros().into(),
+            iterations,
+        }
+    }
+
     pub fn derive(
         mechanism: ScramMechanism,
         name: &str,

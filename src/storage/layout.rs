@@ -24,7 +24,7 @@ use crate::storage::observed::{LogDirState, MetadataLog, ObservedLogDir, Process
 /// (`FileRawSnapshotWriter.freeze`).
 const DIRECTORY_MODE: u32 = 0o755;
 const FILE_MODE: u32 = 0o644;
-const SNAPSHOT_MODE: u32 = 0o400;
+pub(super) const SNAPSHOT_MODE: u32 = 0o400;
 
 /// The steps that format `dir`. `voters` are those in the first snapshot, if a dynamic quorum is formed with known
 /// voters. `now` is written to the files.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::base::disk;
 use crate::base::disk::SymlinkHandling;
@@ -15,7 +15,7 @@ use crate::storage::file_names::base_offset;
 use crate::storage::finalized_level;
 
 struct MetadataFiles {
-    snapshot: Option<File>,
+    snapshot: Option<(PathBuf, File)>,
     snapshot_end: i64,
     /// Each is positioned at `snapshot_end`, or shortly before it.
     segments: Vec<File>,
@@ -27,31 +27,47 @@ const WHOLE_BATCH_BYTES: usize = 8 << 20;
 /// The credential of each login, or `None` for a login that was deleted after the snapshot. Returns `None` without a log.
 pub fn read_scram_credentials(partition: &Path) -> Option<BTreeMap<ScramLogin, Option<ScramCredential>>> {
     let MetadataFiles { snapshot, snapshot_end, segments } = open_files(partition)?;
-    let files = snapshot.map(|file| (file, 0)).into_iter().chain(segments.into_iter().map(|file| (file, snapshot_end)));
-    let mut found = BTreeMap::new();
-    for (file, first_offset) in files {
-        for record in finalized_level::metadata_records(file, first_offset, WHOLE_BATCH_BYTES) {
-            if let MetadataRecord::UserScramCredential(credential) = record {
-                found.insert((credential.name.clone(), credential.mechanism), Some(credential));
-            } else if let Some(login) = record.deleted_login() {
-                found.insert(login, None);
-            }
+    let mut found = BTreeMap::from_iter(snapshot.into_iter().flat_map(|(_, file)| scram_changes(file, 0)));
+    found.extend(segments.into_iter().flat_map(|file| scram_changes(file, snapshot_end)));
+    Some(found)
+}
+
+/// The newest snapshot, if it lacks logins that the log after it deletes, and those logins.
+pub(super) fn read_dangling_deletions(partition: &Path) -> Option<(PathBuf, Vec<ScramLogin>)> {
+    let MetadataFiles { snapshot, snapshot_end, segments } = open_files(partition)?;
+    let (path, file) = snapshot?;
+    let mut first_changes = BTreeMap::new();
+    for segment in segments {
+        for (login, credential) in scram_changes(segment.take(finalized_level::MAX_BYTES), snapshot_end) {
+            first_changes.entry(login).or_insert(credential);
         }
     }
-    Some(found)
+    first_changes.retain(|_, credential| credential.is_none());
+    if !first_changes.is_empty() {
+        for (login, _) in scram_changes(file, 0) {
+            first_changes.remove(&login);
+        }
+    }
+    (!first_changes.is_empty()).then(|| (path, first_changes.into_keys().collect()))
 }
 
 /// Reads only the parts that [`finalized_level`] describes.
 pub(super) fn read_metadata_version(partition: &Path) -> Option<MetadataVersion> {
     let MetadataFiles { snapshot, snapshot_end, segments } = open_files(partition)?;
     let mut remaining_bytes = finalized_level::MAX_BYTES;
-    let mut latest = snapshot.and_then(|file| finalized_level::finalized_levels(file.take(remaining_bytes), 0).next());
+    let mut latest =
+        snapshot.and_then(|(_, file)| finalized_level::finalized_levels(file.take(remaining_bytes), 0).next());
     for segment in segments {
         let mut log = segment.take(remaining_bytes);
         latest = finalized_level::finalized_levels(&mut log, snapshot_end).last().or(latest);
         remaining_bytes = log.limit();
     }
     latest
+}
+
+fn scram_changes(log: impl Read, first_offset: i64) -> impl Iterator<Item = (ScramLogin, Option<ScramCredential>)> {
+    finalized_level::metadata_records(log, first_offset, WHOLE_BATCH_BYTES)
+        .filter_map(MetadataRecord::into_scram_change)
 }
 
 fn open_files(partition: &Path) -> Option<MetadataFiles> {
@@ -73,5 +89,9 @@ fn open_files(partition: &Path) -> Option<MetadataFiles> {
         Some(segment)
     };
     let segments = segments.into_iter().skip(first).filter_map(open_segment).collect();
-    Some(MetadataFiles { snapshot: snapshot.and_then(|name| open(name)), snapshot_end, segments })
+    Some(MetadataFiles {
+        snapshot: snapshot.and_then(|name| Some((partition.join(name), open(name)?))),
+        snapshot_end,
+        segments,
+    })
 }

@@ -17,6 +17,7 @@ mod metadata_dir;
 mod plan;
 mod topic_sizes;
 mod metadata_reader;
+mod snapshot_repair;
 mod disk_reader;
 
 pub use broker_disk::{
@@ -45,4 +46,5 @@ pub use quorum_query::{
     LeaderResponse, QuorumQueryError, QuorumQueryResponse, has_leader, is_only_new_voter, leader, render_responses,
 };
 pub use refusal::StorageRefusal;
+pub use snapshot_repair::plan_snapshot_repair;
 pub use topic_sizes::TopicSizes;

@@ -14,7 +14,6 @@ use kraftlet::operations::recovery;
 use kraftlet::operations::recovery::{RecoveryAssessment, RecoveryCluster, RecoveryProgress, RecoverySettings};
 use tokio::runtime::Runtime;
 
-use crate::cases::declarations::damage;
 use crate::cluster::files::replace_file;
 use crate::cluster::recovery::RecoveryProcesses;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, dynamic_quorum_settings, small_cluster};
@@ -73,23 +72,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
     cases.push(TestCase::standalone(CaseTag::Kafka, "kafka/recover-quorum/once", 5, |context| {
         lose_majority(&mut LostQuorum::start(context, "4.4.0", NodeLayout::Combined, QuorumType::Dynamic)?)
     }));
-    cases.push(TestCase::standalone(CaseTag::Kafka, "kafka/recover-quorum/lost-logins", 5, |context| {
-        majority_crashes(&mut LostQuorum::start(context, "4.4.0", NodeLayout::Combined, QuorumType::Static)?)
-    }));
     cases
-}
-
-/// Two controllers have lost a SCRAM login, and exit at its deletion.
-fn majority_crashes(case: &mut LostQuorum<'_>) -> Result<()> {
-    damage::prepare_loss(case.context, &case.nodes.cluster)?;
-    damage::complete_loss(&mut case.nodes.cluster, &MAJORITY)?;
-    damage::crash(case.context, &mut case.nodes.cluster, &MAJORITY)?;
-    case.recover(&MAJORITY, "demo-0")?;
-    case.context.eventually("all three are voters, and have caught up", || {
-        case.nodes.run_kubelet()?;
-        case.nodes.cluster.client()?.caught_up(&[0, 1, 2])?
-    })?;
-    case.client("check")
 }
 
 fn lose_majority(case: &mut LostQuorum<'_>) -> Result<()> {

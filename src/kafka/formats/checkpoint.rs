@@ -107,6 +107,20 @@ pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
     if matches!(stage, CheckpointStage::Complete) { Ok(checkpoint) } else { Err(truncated()) }
 }
 
+/// Adds a batch before the footer of a snapshot. `None` if the snapshot does not end in a footer.
+pub fn extend_snapshot(mut snapshot: Vec<u8>, records: &[MetadataRecord]) -> Option<Vec<u8>> {
+    let footer_at = snapshot.len().checked_sub(encode(&[], &[], 0).len())?;
+    let mut footer = RecordBatch::decode(&mut WireReader::new(&snapshot.split_off(footer_at))).ok()?;
+    if footer.records != [ControlRecord::SnapshotFooter.encode()?] {
+        return None;
+    }
+    let added = records.iter().map(MetadataRecord::encode).collect();
+    snapshot.extend(RecordBatch { kind: BatchKind::Data, records: added, ..footer }.encode());
+    footer.base_offset += records.len() as i64;
+    snapshot.extend(footer.encode());
+    Some(snapshot)
+}
+
 fn corrupt(defect: impl fmt::Display) -> ReportedError {
     ReportedError::new(Reason::CheckpointCorrupt, format!("the checkpoint {defect}"))
 }

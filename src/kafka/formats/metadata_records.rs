@@ -110,11 +110,19 @@ impl MetadataRecord {
         Ok(decoded)
     }
 
-    /// The user and the mechanism of a `RemoveUserScramCredentialRecord`; `None` for any other record.
-    pub fn deleted_login(&self) -> Option<(String, ScramMechanism)> {
-        let Self::Other { api_key: REMOVE_USER_SCRAM_CREDENTIAL, version: 0, body } = self else { return None };
-        let mut body = WireReader::new(body);
-        Some((body.compact_string().ok()?.to_owned(), ScramMechanism::from_code(body.i8().ok()?)?))
+    /// The login that this record sets, or deletes if there is no credential. `None` for any other record.
+    pub fn into_scram_change(self) -> Option<((String, ScramMechanism), Option<ScramCredential>)> {
+        match self {
+            Self::UserScramCredential(credential) => {
+                Some(((credential.name.clone(), credential.mechanism), Some(credential)))
+            }
+            Self::Other { api_key: REMOVE_USER_SCRAM_CREDENTIAL, version: 0, body } => {
+                let mut body = WireReader::new(&body);
+                let user = body.compact_string().ok()?.to_owned();
+                Some(((user, ScramMechanism::from_code(body.i8().ok()?)?), None))
+            }
+            Self::FeatureLevel { .. } | Self::Other { .. } => None,
+        }
     }
 }
 

@@ -9,7 +9,7 @@
 //! record as stale instead, and the writer then sets the password again.
 
 use crate::base::NamedEnum;
-use crate::kafka::{ScramCredential, ScramLogin, ScramLogins, ScramMechanism};
+use crate::kafka::{ScramLogin, ScramLogins, ScramMechanism};
 use crate::operations::declarations::user_record::{
     KEY_PREFIX, OWN_ITERATIONS, PREFIX, STALE_ITERATIONS, recorded_login,
 };
@@ -18,22 +18,10 @@ use crate::operations::declarations::user_record::{
 /// 65,536 buckets, so Kafka applies it before all users that were created after it.
 pub const PERMANENT_USER: &str = "kraftlet:v1:keep:adeqw";
 
-/// For the first records of a new cluster. No password has a hash of zeros.
-pub(crate) fn permanent_credential(mechanism: ScramMechanism) -> ScramCredential {
-    let zeros = vec![0; mechanism.key_bytes()];
-    ScramCredential {
-        mechanism,
-        name: PERMANENT_USER.to_owned(),
-        salt: zeros.clone(),
-        stored_key: zeros.clone().into(),
-        server_key: zeros.into(),
-        iterations: OWN_ITERATIONS,
-    }
-}
-
+/// One that was made by hand counts as missing, because it has a password.
 pub(super) fn missing_permanent_logins(logins: &ScramLogins) -> ScramLogins {
     let permanent = ScramMechanism::ALL.iter().map(|mechanism| (PERMANENT_USER.to_owned(), *mechanism));
-    permanent.filter(|login| !logins.contains_key(login)).map(|login| (login, OWN_ITERATIONS)).collect()
+    permanent.filter(|login| logins.get(login) != Some(&OWN_ITERATIONS)).map(|login| (login, OWN_ITERATIONS)).collect()
 }
 
 /// The bookkeeping to write again for a node that has `lost` some of the `expected` logins.

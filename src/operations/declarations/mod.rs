@@ -18,7 +18,6 @@ mod agent;
 
 pub(crate) use agent::topic_loop::run as run_topic_loop;
 pub(crate) use agent::user_loop::run as run_user_loop;
-pub(crate) use lost_logins::permanent_credential;
 pub use lost_logins::{PERMANENT_USER, plan_repair, with_stale_logins};
 pub use mounted_users::MountedUsers;
 pub(crate) use progress::declarations_progress;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Result;
-use kraftlet::kafka::{ConfigResource, ConfigUpdate, METADATA_PARTITION};
+use kraftlet::kafka::{ConfigResource, ConfigUpdate, METADATA_PARTITION, ScramMechanism};
 
 use crate::cases::declarations::users::{delete_by_hand, set_by_hand};
 use crate::cluster::TestCluster;
@@ -20,13 +20,13 @@ pub(super) const VISITED_FIRST: &str = "app35489";
 pub(super) const TOOL: (&str, &str) = ("tool", "by-hand");
 
 /// Until its next snapshot, each node that restarts loses [`TOOL`]. The cluster must have had no login.
-pub(crate) fn prepare_loss(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+pub(super) fn prepare_loss(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     let commands = [set_by_hand(VISITED_FIRST, "any"), set_by_hand(TOOL.0, TOOL.1), delete_by_hand(VISITED_FIRST)];
     run_tools(context, cluster, &commands.concat()).map(drop)
 }
 
 /// After this, the controllers of these pods lack the logins too. The leader is another node.
-pub(crate) fn complete_loss(cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
+pub(super) fn complete_loss(cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
     pods.iter().try_for_each(|pod| restart(cluster, pod))?;
     write_until_snapshots(cluster)?;
     pods.iter().try_for_each(|pod| restart(cluster, pod))?;
@@ -41,8 +41,13 @@ pub(crate) fn complete_loss(cluster: &mut TestCluster, pods: &[&str]) -> Result<
 }
 
 /// Deletes [`TOOL`], and waits until the Kafka of each of these pods has exited for that reason.
-pub(crate) fn crash(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
-    run_tools(context, cluster, &delete_by_hand(TOOL.0))?;
+pub(super) fn crash(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
+    let node = cluster.first_broker()?;
+    let login = [(TOOL.0.to_owned(), ScramMechanism::Sha512)];
+    let client = KraftletClient::read(&node.store_folder())?;
+    // The quorum may be lost before the response.
+    let response = client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_scram_logins(&login, &[]).await);
+    context.note(format_args!("the deletion has a response: {}", response.is_ok()));
     for pod in pods {
         let kafka = &mut cluster.node_mut(pod)?.kafka;
         kafka.wait()?;

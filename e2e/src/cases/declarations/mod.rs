@@ -4,7 +4,7 @@ mod declaring_cluster;
 mod topics;
 mod users;
 mod faults;
-pub(crate) mod damage;
+mod damage;
 mod restarts;
 mod scram_order;
 mod benchmark;
@@ -39,7 +39,12 @@ pub(crate) fn cases() -> Vec<TestCase> {
             4,
             restarts::upgrade_repairs_damage,
         ),
-        TestCase::standalone(CaseTag::Kafka, "kafka/declarations/damaged-controller", 4, restarts::damaged_controller),
+        TestCase::standalone(
+            CaseTag::Kafka,
+            "kafka/declarations/damaged-controllers",
+            4,
+            restarts::damaged_controllers,
+        ),
     ]);
     for release in config_names::RELEASES {
         let name = format!("java/scram-order/{release}");

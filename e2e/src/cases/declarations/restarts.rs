@@ -60,12 +60,13 @@ pub(super) fn upgrade_repairs_damage(context: &CaseContext<'_>) -> Result<()> {
 }
 
 /// The agents start only after the damage, because they would prevent it.
-pub(super) fn damaged_controller(context: &CaseContext<'_>) -> Result<()> {
+pub(super) fn damaged_controllers(context: &CaseContext<'_>) -> Result<()> {
+    let majority = ["demo-1", DAMAGED];
     let declaring = &mut DeclaringCluster::new(context, "4.4.0", SmallLayout::Dedicated(3), "")?;
     declaring.cluster.bring_up()?;
     prepare_loss(context, &declaring.cluster)?;
     declaring.tools(&set_by_hand("leaver", "by-hand"))?;
-    complete_loss(&mut declaring.cluster, &[DAMAGED])?;
+    complete_loss(&mut declaring.cluster, &majority)?;
     declaring.cluster.start_sidecars()?;
     expect_lost(declaring, DAMAGED, Some("2 principals (leaver, tool)"))?;
 
@@ -75,15 +76,15 @@ pub(super) fn damaged_controller(context: &CaseContext<'_>) -> Result<()> {
     expect_lost(declaring, DAMAGED, Some("1 principal (tool)"))?;
     context.verify_that("an agent's deletion crashes no node", declaring.cluster.check_processes_running())?;
 
-    crash(context, &mut declaring.cluster, &[DAMAGED])?;
-    context.note("the node gets an empty disk, as from `replace`");
-    let node = declaring.cluster.node_mut(DAMAGED)?;
-    node.sidecar.stop()?;
-    fs::remove_dir_all(node.data_folder())?;
-    declaring.cluster.start_pod(DAMAGED)?;
-    declaring.cluster.client()?.wait_caught_up(&[0, 1, 2])?;
+    crash(context, &mut declaring.cluster, &majority)?;
+    for pod in majority {
+        declaring.cluster.node_mut(pod)?.sidecar.stop()?;
+        declaring.cluster.start_pod(pod)?;
+    }
     declaring.change_secret(&USERS, 2)?;
-    context.verify_that("the node runs again", declaring.cluster.check_processes_running())
+    declaring.cluster.client()?.wait_caught_up(&[0, 1, 2])?;
+    context.verify_that("new pods run again", declaring.cluster.check_processes_running())?;
+    declaring.verify_logins(&[(TOOL.0, TOOL.1, false)])
 }
 
 fn change_and_remove(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
