@@ -28,6 +28,9 @@ pub struct RenderContext<'a> {
     pub store_passwords: &'a BTreeMap<String, StorePassword>,
 }
 
+/// The time after which a connection must log in again (KIP-368). Kafka's default is no limit.
+const REAUTH_KEY: &str = "connections.max.reauth.ms";
+
 /// All derived lines, and kraftlet's defaults, which users can override (origin `Default`).
 pub(super) fn derived_lines(
     cluster: &Cluster,
@@ -155,6 +158,24 @@ fn security_lines(cluster: &Cluster, context: &RenderContext<'_>) -> Vec<Propert
     if cluster.authorizer == Authorizer::Standard {
         lines.push(derived_line(AUTHORIZER_KEY, STANDARD_AUTHORIZER));
         lines.push(derived_line("super.users", super_users(cluster).join(";")));
+    }
+    lines
+}
+
+/// Limits the clients' SCRAM sessions to an hour, so that a removed or changed login loses its open connections.
+///
+/// Kafka prefers the key of a mechanism to the more general ones (SaslChannelBuilder), so it must not hide a user's line.
+pub(super) fn session_lines(cluster: &Cluster, node: &ClusterNode, user_lines: &[PropertyLine]) -> Vec<PropertyLine> {
+    let mut lines = Vec::new();
+    for listener in cluster.listeners_of(node).filter(|one| !one.is_between_nodes()) {
+        let general_keys = [REAUTH_KEY.to_owned(), listener.property_key(REAUTH_KEY)];
+        if user_lines.iter().any(|line| general_keys.contains(&line.key)) {
+            continue;
+        }
+        for mechanism in listener.sasl_mechanisms.iter().filter(|one| one.is_scram()) {
+            let key = listener.mechanism_key(*mechanism, REAUTH_KEY);
+            lines.push(PropertyLine::new(key, "3600000", PropertyOrigin::Default));
+        }
     }
     lines
 }

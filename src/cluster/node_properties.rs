@@ -189,6 +189,7 @@ fn merged_properties(
     }
     let super_users = derived_properties::super_users(cluster);
     lines.extend(principal_mapping::mapping_lines(cluster, context.node, &super_users, &user_lines));
+    lines.extend(derived_properties::session_lines(cluster, context.node, &user_lines));
     lines.extend(plugin_clients::tiered_storage_lines(cluster, context, &user_lines));
     let all = [lines.as_slice(), &user_lines].concat();
     lines.extend(token_rules::default_lines(cluster, &all));

@@ -42,6 +42,58 @@ fn followers_retry_soon_unless_the_user_sets_the_backoff() {
 }
 
 #[test]
+fn scram_sessions_of_clients_last_an_hour_by_default() {
+    let key = "connections.max.reauth.ms";
+    let listeners = "listeners:\n\
+        - {name: CONTROLLER, port: 9093, for: [controllers]}\n\
+        - {name: INTERNAL, port: 9091, for: [brokers]}\n\
+        - {name: A, port: 9095, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-256, SCRAM-SHA-512]}\n\
+        - {name: B, port: 9096, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [OAUTHBEARER, SCRAM-SHA-512]}\n";
+    let [a256, a512, b512] =
+        ["a.scram-sha-256", "a.scram-sha-512", "b.scram-sha-512"].map(|one| format!("listener.name.{one}."));
+    let hour = |prefix: &str| format!("{prefix}{key}=3600000");
+    let own = |prefix: &str| format!("{prefix}{key}=0");
+    let check = |cluster: &LocalCluster, mut want: Vec<String>| {
+        let mut found = lines_with(cluster, "demo-broker-0", key);
+        found.sort();
+        want.sort();
+        assert_eq!(found, want);
+    };
+
+    let cluster = with_settings(listeners);
+    check(&cluster, vec![hour(&a256), hour(&a512), hour(&b512)]);
+    assert!(lines_with(&cluster, "demo-controller-0", key).is_empty());
+
+    fs::create_dir(cluster.path("properties")).unwrap();
+    for (prefix, defaults) in
+        [("", vec![]), ("listener.name.a.", vec![hour(&b512)]), (&a512, vec![hour(&a256), hour(&b512)])]
+    {
+        let want = [vec![own(prefix)], defaults].concat();
+        check(&with_settings(&format!("{listeners}properties: {{broker: {{{prefix}{key}: 0}}}}")), want.clone());
+        fs::write(cluster.path("properties/all.properties"), own(prefix)).unwrap();
+        check(&cluster, want);
+    }
+
+    let variable = [("KAFKA_CONNECTIONS_MAX_REAUTH_MS", "0")];
+    let explained = with_settings(listeners).run(&["explain", "--pod-name", "demo-broker-0"], &variable);
+    assert_exit(&explained, 0, &[]);
+    assert_eq!(text(&explained.stdout).matches(key).count(), 1);
+}
+
+#[test]
+fn scram_sessions_between_brokers_have_no_limit() {
+    let cluster = with_settings(
+        "listeners:\n\
+         - {name: CONTROLLER, port: 9093, for: [controllers]}\n\
+         - {name: BOTH, port: 9092, for: [brokers, clients], securityProtocol: SASL_SSL, saslMechanisms: [PLAIN, SCRAM-SHA-512]}\n\
+         superUsers: [\"User:node\"]\n\
+         properties:\n  all:\n    listener.name.both.plain.sasl.jaas.config: >-\n      \
+         org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"p1\" user_node=\"p1\";",
+    );
+    assert!(lines_with(&cluster, "demo-broker-0", "reauth").is_empty());
+}
+
+#[test]
 fn ignored_keys_are_warnings_and_errors_in_strict_mode() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     fs::create_dir(cluster.path("properties")).unwrap();
