@@ -1,8 +1,9 @@
-//! Lists what Kafka's authorizer has denied to clients. A denial can be right, so each is only a note.
+//! Lists the requests and logins that Kafka has denied to clients. A denial can be right, so each is only a note.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::iter::once;
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use crate::base::reporting::BoundedText;
@@ -11,7 +12,7 @@ use crate::on_call::span;
 
 pub struct LoggedDenial {
     age: Duration,
-    /// The principal, the operation and the type of the resource.
+    /// The principal, the operation and the type of the resource. A login has its address in place of a resource.
     request: String,
     resource: String,
     remedy: String,
@@ -27,6 +28,17 @@ const MAX_RESOURCES: usize = 3;
 
 /// They share the room of the longest name of a topic, so that the remedy is not cut off.
 const MAX_RESOURCE_CHARS: usize = 249;
+
+/// A part of Kafka's cause, and the text of the note. A client chooses the rest of the first cause, so none is quoted.
+const LOGIN_CAUSES: [(&str, &str); 4] = [
+    ("Unsupported SASL mechanism", "the listener does not offer the client's SASL mechanism"),
+    ("SASL mechanism SCRAM", "the SCRAM user does not exist, or has another password"),
+    ("Invalid username or password", "the PLAIN user does not exist, or has another password"),
+    ("invalid_token", "the OAuth token is invalid"),
+];
+
+/// Kafka logs these as failed authentications too, but no login was tried. The agents' own checks can cause them.
+const NOT_LOGINS: [&str; 4] = ["SSL handshake", "post-handshake", "Unexpected Kafka request", "invalid receive size"];
 
 /// `log` is the end of Kafka's log, with timestamps.
 pub fn recent_denials(log: &str, now: SystemTime) -> Vec<LoggedDenial> {
@@ -55,9 +67,28 @@ pub fn denial_notes(mut denials: Vec<LoggedDenial>) -> Vec<BoundedText> {
     notes
 }
 
-/// The line is from `StandardAuthorizerData.buildAuditMessage`.
 fn parse(line: &str, now: SystemTime) -> Option<LoggedDenial> {
     let (logged_at, line) = split_timestamp(line);
+    let age = now.duration_since(logged_at?).unwrap_or_default();
+    parse_login(line, age).or_else(|| parse_request(line, age))
+}
+
+/// The line is from `Selector.pollSelectionKeys`, and has no user. The node's own clients log it without `SocketServer`.
+fn parse_login(line: &str, age: Duration) -> Option<LoggedDenial> {
+    let (_, rest) = line.split_once("[SocketServer ")?.1.split_once("authentication with ")?;
+    let (host, cause) = rest.split_once(" (channelId=")?;
+    // `InetAddress.toString` prints `name/address%scope`.
+    let address: IpAddr = host.split(['/', '%']).nth(1)?.parse().ok()?;
+    if NOT_LOGINS.iter().any(|text| cause.contains(text)) {
+        return None;
+    }
+    let known = LOGIN_CAUSES.iter().find(|(text, _)| cause.contains(text));
+    let remedy = known.map_or("Kafka's log has the cause", |(_, remedy)| remedy).to_owned();
+    Some(LoggedDenial { age, request: "a login from".to_owned(), resource: address.to_string(), remedy })
+}
+
+/// The line is from `StandardAuthorizerData.buildAuditMessage`.
+fn parse_request(line: &str, age: Duration) -> Option<LoggedDenial> {
     let (_, rest) = line.split_once("Principal = ")?;
     let (principal, rest) = rest.split_once(" is Denied operation = ")?;
     let (operation, rest) = rest.split_once(" from host = ")?;
@@ -73,12 +104,8 @@ fn parse(line: &str, now: SystemTime) -> Option<LoggedDenial> {
         Some(key) => format!("{key} in clients.allow would permit it"),
         None => "no key of clients.allow permits it".to_owned(),
     };
-    Some(LoggedDenial {
-        age: now.duration_since(logged_at?).unwrap_or_default(),
-        request: format!("{principal:.200} {operation} on {kind}"),
-        resource: resource.to_owned(),
-        remedy,
-    })
+    let request = format!("{principal:.200} {operation} on {kind}");
+    Some(LoggedDenial { age, request, resource: resource.to_owned(), remedy })
 }
 
 /// The narrowest keys, by the ACLs in `src/operations/access/right_acls.rs` and those that they imply.
@@ -144,6 +171,56 @@ mod tests {
             format!("Kafka has denied {what}, last {} ago; {remedy}", span(Duration::from_secs(age)))
         };
         assert_eq!(found, want.map(note));
+    }
+
+    fn failed_login(seconds_ago: u64, host: &str, cause: &str) -> String {
+        format!(
+            "{} [2027-01-15 08:00:00,000] INFO [SocketServer listenerType=BROKER, nodeId=0] Failed authentication with \
+             {host} (channelId=10.244.0.6:9095-10.244.0.9:41522-3-0) ({cause}) (org.apache.kafka.common.network.Selector)\n",
+            rfc3339(at(1000 - seconds_ago))
+        )
+    }
+
+    const WRONG_SCRAM: &str =
+        "Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-512";
+
+    #[test]
+    fn failed_logins_are_listed_by_their_cause() {
+        let forged = line(1, "User:x", "READ", "Topic:LITERAL:a", "DefaultDeny");
+        let found = notes([
+            failed_login(601, "/10.0.0.1", WRONG_SCRAM),
+            failed_login(9, "shop.example.com/10.0.0.2", WRONG_SCRAM),
+            failed_login(1, "/fe80:0:0:0:0:0:0:7%2", WRONG_SCRAM).replace(" authentication ", " re-authentication "),
+            failed_login(2, "/10.0.0.3", "Authentication failed: Invalid username or password"),
+            failed_login(3, "/10.0.0.4", r#"{"status":"invalid_token"}"#),
+            failed_login(4, "/10.0.0.5", "Unsupported SASL mechanism \u{1b}[2J SASL mechanism SCRAM"),
+            failed_login(5, "/10.0.0.6", &format!("Unsupported SASL mechanism {}", forged.trim())),
+            failed_login(6, "/10.0.0.7", "a plug-in's text with password=secret"),
+        ]);
+        let want = [
+            ("fe80::7, 10.0.0.2", 1, "the SCRAM user does not exist, or has another password"),
+            ("10.0.0.3", 2, "the PLAIN user does not exist, or has another password"),
+            ("10.0.0.4", 3, "the OAuth token is invalid"),
+            ("10.0.0.5, 10.0.0.6", 4, "the listener does not offer the client's SASL mechanism"),
+            ("10.0.0.7", 6, "Kafka's log has the cause"),
+        ];
+        let note = |(addresses, age, cause)| {
+            format!("Kafka has denied a login from {addresses}, last {} ago; {cause}", span(Duration::from_secs(age)))
+        };
+        assert_eq!(found, want.map(note));
+    }
+
+    #[test]
+    fn probes_and_the_nodes_own_clients_are_no_failed_logins() {
+        let found = notes([
+            failed_login(1, "/10.0.0.1", "SSL handshake failed"),
+            failed_login(1, "/10.0.0.1", "Failed to process post-handshake messages"),
+            failed_login(1, "/10.0.0.1", "Unexpected Kafka request of type DESCRIBE_CONFIGS during SASL handshake."),
+            failed_login(1, "/10.0.0.1", "Failing SASL authentication due to invalid receive size"),
+            failed_login(1, "/10.0.0.1", WRONG_SCRAM).replace("SocketServer listenerType=BROKER,", "ReplicaFetcher"),
+            failed_login(1, "/no-address", WRONG_SCRAM),
+        ]);
+        assert_eq!(found, [""; 0]);
     }
 
     #[test]
