@@ -86,7 +86,7 @@ pub enum ClientAuth {
 }
 
 /// A SASL mechanism of Kafka.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 pub enum SaslMechanism {
     /// User name and password.
     #[serde(rename = "PLAIN")]

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::support::fake_kubectl_proxy::FakeCluster;
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit};
-use crate::support::plugin::{PROXY_SCRIPT, cluster, run_plugin};
+use crate::support::plugin::{PODS, PROXY_SCRIPT, SETTINGS, cluster, run_plugin};
 use crate::support::revocations::{certificate, shop_revocation};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/prod/configmaps/events";
@@ -188,6 +188,56 @@ fn refused_revocation_stores_nothing() {
     }
     check(&proxied, "revoke --serial 1a", 2, &["no node can refuse a certificate", "attached"]);
     assert_eq!(stored_serials(&proxied), [""; 0]);
+}
+
+/// Its nodes have no engine, which a login does not need. `volume` is mounted at `/etc/users`.
+fn cluster_with_logins(mechanisms: &str, more: &str, volume: &Value) -> FakeCluster {
+    let proxied = cluster();
+    let settings = format!(
+        "{SETTINGS}listeners:\n- {{name: CONTROLLER, port: 9093, for: [controllers]}}\n\
+         - {{name: INTERNAL, port: 9091, for: [brokers]}}\n- {{name: CLIENT, port: 9092, for: [clients]}}\n\
+         - {{name: LOGIN, port: 9095, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [{mechanisms}]}}\n{more}"
+    );
+    proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": settings}}));
+    for name in ["events-0", "events-1"] {
+        set_without_engine(&proxied, name);
+        let mut pod = proxied.objects.get(&format!("{PODS}/{name}")).unwrap();
+        pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "users", "mountPath": "/etc/users"}]);
+        pod["spec"]["volumes"] = json!([volume]);
+        pod["status"]["conditions"][0]["status"] = json!(if name == "events-0" { "False" } else { "True" });
+        proxied.objects.put(&format!("{PODS}/{name}"), pod);
+    }
+    proxied
+}
+
+#[test]
+fn login_gets_the_steps_that_end_its_access() {
+    let secret = json!({"name": "users", "secret": {"secretName": "kafka-users"}});
+    let more = "scramUsersFolder: /etc/users\nclients: {allow: [{principal: \"User:intern\", consume: [orders]}]}";
+    let proxied = cluster_with_logins("SCRAM-SHA-512", more, &secret);
+    let patch = r#" secret kafka-users -p 'stringData: {"intern": ""}'"#;
+    let list = " events-1 -c kafka -- /run/kraftlet/kafka acls --list --principal User:'intern'";
+    for line in ["revoke --principal User:intern", "revoke --principal intern --dry-run"] {
+        let output = check(&proxied, line, 2, &[patch, "`principal: User:intern` from clients.allow", list]);
+        assert!(!output.contains("CN=") && !output.contains("PLAIN") && !output.contains("superUsers"), "{output}");
+    }
+    let output = check(&proxied, "revoke --principal User:a@b", 2, &["--user 'a@b' --delete-config SCRAM-SHA-512"]);
+    assert!(!output.contains("kubectl patch") && !output.contains("clients.allow"), "{output}");
+    check(&proxied, "revoke --principal User:CN=intern", 2, &["no node can refuse a certificate"]);
+}
+
+#[test]
+fn steps_for_a_login_follow_the_settings() {
+    let line = "revoke --principal User:intern";
+    let renamed = json!({"secretName": "kafka-users", "items": [{"key": "other", "path": "intern"}]});
+    for volume in [json!({"name": "users", "projected": {}}), json!({"name": "users", "secret": renamed})] {
+        let proxied = cluster_with_logins("SCRAM-SHA-512", "scramUsersFolder: /etc/users", &volume);
+        assert!(!check(&proxied, line, 2, &["the Secret that is mounted at /etc/users"]).contains("kubectl patch"));
+    }
+
+    let proxied =
+        cluster_with_logins("SCRAM-SHA-256, SCRAM-SHA-512, PLAIN", "superUsers: [\"User:intern\"]", &json!({}));
+    check(&proxied, line, 2, &["--delete-config SCRAM-SHA-256", "--delete-config SCRAM-SHA-512", "JAAS", "superUsers"]);
 }
 
 #[test]

@@ -132,9 +132,10 @@ impl ClusterAccess {
         };
         if entries.is_empty() {
             let message = match target {
-                RevocationTarget::Subject(name) if !name.as_str().contains('=') => {
-                    format!("no node reports such a certificate; want a principal such as User:CN={name}")
-                }
+                RevocationTarget::Subject(name) if !name.as_str().contains('=') => format!(
+                    "no node reports such a certificate: if {name} is a login, empty its key in the users' Secret and \
+                     remove its ACLs; for a certificate, expected a principal such as User:CN={name}"
+                ),
                 _ => "no node reports such a certificate; want its serial number or its file".to_owned(),
             };
             return Err(ReportedError::new(Reason::CertificateNotSeen, message));

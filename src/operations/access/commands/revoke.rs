@@ -16,7 +16,7 @@ use crate::clients::{CoverageGap, PresentedCertificate, SerialNumber};
 use crate::on_call::parse_timeout;
 use crate::operations::access::agent_reports::{collect_clients, collect_revocations, query_agents};
 use crate::operations::access::commands::revocation_store::{RevocationStore, user_name};
-use crate::operations::access::commands::{revocation_table, revoked_pod};
+use crate::operations::access::commands::{revocation_table, revoked_login, revoked_pod};
 use crate::operations::access::revocation_limits;
 use crate::operations::access::revocation_report::RevocationReport;
 use crate::operations::access::selection::{ClusterAccess, GROUP_MARGIN, RevocationTarget};
@@ -50,7 +50,7 @@ pub(crate) struct KubectlRevokeArgs {
     /// The first certificate in this PEM file that is no CA
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The certificates with this subject, such as User:CN=shop: all of the signer until now, and others that a node has seen
+    /// The certificates with this subject, such as User:CN=shop: all of the signer until now, and others that a node has seen. For a SASL login, prints the steps that end its access
     #[arg(long)]
     principal: Option<String>,
     /// The certificates of this node or pod of an application: all of the signer until now, and others that it has used
@@ -94,6 +94,11 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRevokeArgs) -> Result<Com
     let file = args.file.as_deref().map(read_leaf).transpose()?;
     let access = if args.list { CommandAccess::ReadOnly } else { CommandAccess::Change };
     with_cluster(cluster, access, async |session| {
+        if let Some(principal) = args.principal.as_deref().filter(|one| !args.undo && !one.contains('='))
+            && let Some(refusal) = revoked_login::refusal(&session, principal.trim_start_matches("User:")).await
+        {
+            return Err(refusal);
+        }
         let nodes = collect_revocations(&session, &session.pods, args.orders.port).await;
         let mut access = ClusterAccess { nodes, ..ClusterAccess::default() };
         access.check_enforceable().map_err(reported)?;
