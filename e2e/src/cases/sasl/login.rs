@@ -17,11 +17,17 @@ use crate::cluster::node::TestNode;
 use crate::wait;
 
 const SASL_HANDSHAKE_V1: [u8; 4] = [0, 17, 0, 1];
-const SASL_AUTHENTICATE_V0: [u8; 4] = [0, 36, 0, 0];
+const SASL_AUTHENTICATE_V1: [u8; 4] = [0, 36, 0, 1];
 const SASL_AUTHENTICATION_FAILED: u8 = 58;
 
 /// Each login returns whether Kafka accepts it. Any other failure than its rejection is an error.
 pub(crate) struct SaslConnection(StreamOwned<ClientConnection, TcpStream>);
+
+struct SaslResponse {
+    challenge: String,
+    /// After the last message: the time until the client must log in again, or 0 without a limit (KIP-368).
+    session_ms: u64,
+}
 
 impl SaslConnection {
     pub(crate) fn open(node: &TestNode, port: u16) -> Result<Self> {
@@ -35,24 +41,32 @@ impl SaslConnection {
         Ok(Self(StreamOwned::new(ClientConnection::new(Arc::new(config), node.host()?.try_into()?)?, stream)))
     }
 
-    /// RFC 4616.
-    pub(super) fn plain(mut self, user: &str, password: &str) -> Result<bool> {
+    pub(super) fn plain(self, user: &str, password: &str) -> Result<bool> {
+        Ok(self.plain_session_ms(user, password)?.is_some())
+    }
+
+    /// RFC 4616. `None` after a rejection.
+    pub(super) fn plain_session_ms(mut self, user: &str, password: &str) -> Result<Option<u64>> {
         self.select("PLAIN")?;
-        Ok(self.authenticate(&format!("\0{user}\0{password}"))?.is_some())
+        Ok(self.authenticate(&format!("\0{user}\0{password}"))?.map(|response| response.session_ms))
     }
 
     /// RFC 7628, in which a challenge is a rejection.
     pub(super) fn bearer(mut self, token: &str) -> Result<bool> {
         self.select("OAUTHBEARER")?;
-        let challenge = self.authenticate(&format!("n,,\x01auth=Bearer {token}\x01\x01"))?;
-        Ok(challenge.is_some_and(|text| text.is_empty()))
+        let response = self.authenticate(&format!("n,,\x01auth=Bearer {token}\x01\x01"))?;
+        Ok(response.is_some_and(|response| response.challenge.is_empty()))
     }
 
-    /// RFC 5802.
-    pub(crate) fn scram(mut self, user: &str, password: &str) -> Result<bool> {
+    pub(crate) fn scram(self, user: &str, password: &str) -> Result<bool> {
+        Ok(self.scram_session_ms(user, password)?.is_some())
+    }
+
+    /// RFC 5802. `None` after a rejection.
+    pub(super) fn scram_session_ms(mut self, user: &str, password: &str) -> Result<Option<u64>> {
         self.select("SCRAM-SHA-512")?;
         let first = format!("n={user},r=nonce");
-        let Some(challenge) = self.authenticate(&format!("n,,{first}"))? else { return Ok(false) };
+        let Some(SaslResponse { challenge, .. }) = self.authenticate(&format!("n,,{first}"))? else { return Ok(None) };
         let field = |name| challenge.split(',').find_map(|one| one.strip_prefix(name)).context(name);
 
         let mut salted = [0; 64];
@@ -64,7 +78,8 @@ impl SaslConnection {
         let last = format!("c=biws,r={}", field("r=")?);
         let signature = sign(stored_key.as_ref(), &format!("{first},{challenge},{last}"));
         let proof = Vec::from_iter(client_key.iter().zip(signature).map(|(one, other)| one ^ other));
-        Ok(self.authenticate(&format!("{last},p={}", BASE64_STANDARD.encode(proof)))?.is_some())
+        let response = self.authenticate(&format!("{last},p={}", BASE64_STANDARD.encode(proof)))?;
+        Ok(response.map(|response| response.session_ms))
     }
 
     fn select(&mut self, mechanism: &str) -> Result<()> {
@@ -74,11 +89,15 @@ impl SaslConnection {
         Ok(())
     }
 
-    /// The next challenge; `None` after a rejection.
-    fn authenticate(&mut self, message: &str) -> Result<Option<String>> {
-        match self.exchange(SASL_AUTHENTICATE_V0, &with_length(message.as_bytes())?)?.as_slice() {
+    /// `None` after a rejection.
+    fn authenticate(&mut self, message: &str) -> Result<Option<SaslResponse>> {
+        match self.exchange(SASL_AUTHENTICATE_V1, &with_length(message.as_bytes())?)?.as_slice() {
             // Two lengths follow the error code: of the absent message, and of the challenge.
-            [0, 0, rest @ ..] => Ok(Some(String::from_utf8(rest[6..].to_vec())?)),
+            [0, 0, rest @ ..] => {
+                let (challenge, lifetime) = rest[6..].split_last_chunk().context("the response has no lifetime")?;
+                let challenge = String::from_utf8(challenge.to_vec())?;
+                Ok(Some(SaslResponse { challenge, session_ms: u64::from_be_bytes(*lifetime) }))
+            }
             [0, SASL_AUTHENTICATION_FAILED, ..] => Ok(None),
             other => bail!("unexpected response: {}", other.escape_ascii()),
         }
