@@ -92,6 +92,12 @@ pub fn design_warnings(cluster: &Cluster) -> Vec<Finding> {
             "with two controllers, the cluster stops if either fails, and during each restart; want one or three";
         findings.push(property_warning(Reason::QuorumNotRedundant, message));
     }
+    let mut mechanisms = cluster.listeners.iter().flat_map(|listener| &listener.sasl_mechanisms);
+    if cluster.templates.scram_users_folder.is_some() && !mechanisms.any(|mechanism| mechanism.is_scram()) {
+        let message =
+            "no listener has SCRAM, so the users of scramSecret or scramUsersFolder get no login: add a listener";
+        findings.push(property_warning(Reason::DeclarationNotApplied, message));
+    }
     let of_signer = cluster.certificates.values().filter(|certificate| certificate.is_from_signer());
     for certificate in of_signer.filter(|certificate| certificate.lifetime > SIGNER_MAX_LIFETIME) {
         let message = format!(

@@ -10,7 +10,7 @@ use crate::base::{HasReason, Reason};
 use crate::cluster::{Cluster, INIT_WILL_REFUSE};
 use crate::inject::admission_policy::StatefulSetChanges;
 use crate::inject::agent_containers::InjectionConfig;
-use crate::inject::checks::{annotations, start};
+use crate::inject::checks::{annotations, start, volumes};
 use crate::inject::injection_request::InjectionRequest;
 use crate::inject::manifest_index::ManifestIndex;
 use crate::inject::plan::{ControllingOwner, InjectionPlan};
@@ -237,6 +237,8 @@ impl ManifestObject<'_> {
         let namespace = context.namespace(self.value);
         let config_map = self.pod().and_then(|(_, pod)| annotation(pod, CLUSTER_ANNOTATION));
         let Some(Ok(cluster)) = config_map.map(|name| context.settings(namespace, name)) else { return Ok(()) };
+        volumes::check_new_mounts(self.value, &Value::Null, &cluster)
+            .map_err(|refusal| self.refusal(refusal.reason(), refusal))?;
 
         let refusals = start::refusals(&cluster, if namespace.is_empty() { "default" } else { namespace });
         if refusals.is_empty() {

@@ -44,6 +44,7 @@ pub use agent_containers::{InjectionConfig, needs_signer};
 pub use attached_pod::admit_without_sidecar;
 pub use checks::names::MAX_STATEFUL_SET_NAME;
 pub(crate) use checks::names::is_headless;
+pub(crate) use checks::volumes::check_new_mounts;
 pub use client_sidecar::{admit_client, requests_client_sidecar};
 pub use injection_request::InjectionRequest;
 pub(crate) use injection_request::parse as parse_injection_request;

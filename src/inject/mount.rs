@@ -30,6 +30,8 @@ enum NeededPath {
         advice: &'static str,
     },
     Optional(String),
+    /// The node starts even if the agent cannot use the mount.
+    IfUsable(String),
 }
 
 impl NeededPath {
@@ -39,7 +41,7 @@ impl NeededPath {
 
     fn path(&self) -> &str {
         match self {
-            Self::Required { path, .. } | Self::Optional(path) => path,
+            Self::Required { path, .. } | Self::Optional(path) | Self::IfUsable(path) => path,
         }
     }
 }
@@ -181,7 +183,7 @@ fn settings_files(cluster: &Cluster) -> Vec<NeededPath> {
     files.extend(login.chain(users).map(|file| NeededPath::required(file, a_file)));
     files.push(NeededPath::Optional(cluster.properties_folder.clone()));
     // The setting may be stored before the template has the mount.
-    files.extend(cluster.templates.scram_users_folder.iter().map(|folder| NeededPath::Optional(folder.to_string())));
+    files.extend(cluster.templates.scram_users_folder.iter().map(|folder| NeededPath::IfUsable(folder.to_string())));
     files
 }
 
@@ -200,6 +202,9 @@ fn add_mounts<'a>(
             return Err(InjectionRefusal::new(Reason::MountMissing, message));
         };
         if mount.get("subPathExpr").is_some() {
+            if matches!(needed, NeededPath::IfUsable(_)) {
+                continue;
+            }
             let problem = format!("the mount of {path} has a `subPathExpr`, which cannot be used in another container");
             return Err(InjectionRefusal::new(
                 Reason::MountUnsupported,

@@ -45,6 +45,7 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
     let pool = cluster.pool(object_name(object));
     pool.map_or(Ok(()), |pool| check_ordinals(request, pool))?;
     old_template.map_or(Ok(()), |old| variables::check_update(old, template, &cluster))?;
+    inject::check_new_mounts(object, &request.old_object, &cluster)?;
 
     warnings.extend(inject::stateful_set_warnings(object, namespace, &cluster, config)?);
     if let Some((old, pool)) = old_template.zip(pool) {

@@ -113,6 +113,79 @@ fn volume_that_cannot_hold_the_logs_is_reported() {
     check(&hidden, &["names a claim that is not used"]);
 }
 
+/// The settings have `scramUsersFolder`, and Kafka's container has this mount of the volume `users`.
+fn with_users(source: &str, mount: &str) -> String {
+    let listeners = "[{name: C, port: 9093, for: [controllers]}, {name: B, port: 9091, for: [brokers]}, \
+                     {name: LOGIN, port: 9095, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}]";
+    let clients = "{allow: [{principal: 'User:shop', consume: [orders]}]}";
+    with(&[
+        (SETTINGS, &format!("    scramUsersFolder: /etc/users\n    listeners: {listeners}\n    clients: {clients}")),
+        (POD_SPEC, &format!("      volumes: [{{name: users, {source}}}]")),
+        ("        - name: data\n", &format!("        - {{name: users, {mount}}}")),
+    ])
+}
+
+#[test]
+fn users_folder_that_cannot_work_is_reported() {
+    let (secret, mount) = ("secret: {secretName: users}", "mountPath: /etc/users");
+    check(&with_users(secret, mount), &[]);
+    check(&with_users("emptyDir: {}", "mountPath: /etc/users, subPath: written"), &[]);
+    check(&with_users(secret, "mountPath: /etc/users-2, subPath: a"), &["no volume is mounted at scramUsersFolder"]);
+    for source in ["secret: {secretName: former/users}", "projected: {sources: [{secret: {name: former/users}}]}"] {
+        check(&with_users(source, mount), &["no Secret can have the name \"former/users\""]);
+    }
+
+    let without_scram =
+        with_users(secret, mount).replace(", securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]", "");
+    let without_scram = without_scram.replace("User:shop", "User:CN=shop");
+    check_inject(&without_scram, &["no listener has SCRAM"]);
+    assert_contain(&of_webhook(&without_scram, "ConfigMap"), &["no listener has SCRAM"]);
+}
+
+#[test]
+fn only_a_new_sub_path_of_the_users_folder_is_refused() {
+    let secret = "secret: {secretName: users}";
+    let stateful_set = |manifest: &str| yaml::read_manifests(manifest).pop().unwrap().content.unwrap().value;
+    let check_file = |manifest: &str| inject::check_files(&[manifest], &ManifestInputs::default()).remove(0);
+
+    for mount in [
+        "mountPath: /etc/users, subPath: a",
+        "mountPath: /etc/users/, subPathExpr: $(POD)",
+        "mountPath: /etc, subPath: a",
+        "mountPath: /etc/users/shop, subPath: password",
+    ] {
+        let manifest = with_users(secret, mount);
+        let settings = || manifest::settings_in("", &manifest).remove(0);
+        let apply = |stored: Value, manifest: &str| {
+            let request = json!({
+                "uid": "1", "resource": {"resource": "statefulsets"}, "namespace": "prod",
+                "object": stateful_set(manifest), "oldObject": stored
+            });
+            validation::plan_managed(&serde_json::from_value(request).unwrap(), settings(), &InjectionConfig::default())
+        };
+        for stored in [Value::Null, stateful_set(&with_users(secret, "mountPath: /etc/users"))] {
+            assert_eq!(apply(stored, &manifest).unwrap_err().reason(), Reason::MountUnsupported, "{mount}");
+        }
+        assert_eq!(check_file(&manifest).unwrap_err()[0].reason(), Reason::MountUnsupported, "{mount}");
+
+        let accepted = manifest.replace(REQUEST, &format!("{REQUEST}        kraftlet.dev/accept: MountUnsupported\n"));
+        for warnings in [
+            apply(stateful_set(&manifest), &manifest).unwrap().warnings,
+            apply(Value::Null, &accepted).unwrap().warnings,
+            check_file(&accepted).unwrap().1,
+            of_inject(&manifest).unwrap(),
+        ] {
+            assert!(warnings.concat().contains("removed users do not reach Kafka"), "{mount}: {warnings:?}");
+        }
+
+        let mut pod = stateful_set(&manifest)["spec"]["template"].take();
+        pod["metadata"]["name"] = json!("events-0");
+        pod["metadata"]["ownerReferences"] = json!([{"kind": "StatefulSet", "name": "events", "controller": true}]);
+        pod["spec"]["subdomain"] = json!("events");
+        inject::plan_pod(&pod, "prod", settings(), &InjectionConfig::default()).unwrap();
+    }
+}
+
 #[test]
 fn claim_is_shared_unless_each_pod_has_a_folder() {
     let shared = with_volume("persistentVolumeClaim: {claimName: shared}");

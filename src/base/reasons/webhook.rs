@@ -129,9 +129,10 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// not count. Take such certificates from [cert-manager or a Secret](../certificates.md).
     MountMissing,
 
-    /// A volume is mounted with `subPathExpr`, which the agent cannot use.
+    /// A volume is mounted with `subPathExpr`, which the agent cannot use. Or `scramUsersFolder` is mounted with a
+    /// `subPath`, which Kubernetes never updates.
     ///
-    /// Use `subPath`, or mount the whole volume.
+    /// Mount the whole volume. For other paths than `scramUsersFolder`, `subPath` works too.
     MountUnsupported,
 
     /// The namespace of the pods is not known.

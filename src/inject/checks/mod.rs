@@ -1,6 +1,6 @@
 //! Warnings about objects that Kubernetes accepts, but with which Kafka will not start or will lose data.
 //!
-//! They are no refusals, because something that is not in the objects may make them work. The webhook makes these
+//! Few are refusals, because something that is not in the objects may make them work. The webhook makes these
 //! checks when a StatefulSet is applied, and not for each of its pods, whose warnings no person sees.
 
 pub(super) mod annotations;
@@ -9,7 +9,7 @@ pub(super) mod names;
 mod heap;
 mod pod_spec;
 mod ports;
-mod volumes;
+pub(super) mod volumes;
 pub(super) mod properties;
 pub(super) mod stateful_set;
 pub(super) mod start;

@@ -31,6 +31,7 @@ pub(crate) fn warnings(
     }
     warnings.extend(volumes::warnings(set, &kafka, pool, cluster));
     warnings.extend(volumes::fixed_file_warnings(&kafka, cluster));
+    warnings.extend(volumes::users_folder_warnings(set, cluster));
     warnings.extend(properties::override_warnings(&kafka));
     warnings.extend(properties::config_map_warnings(&kafka, pool, cluster, config_maps));
     Ok(warnings)

@@ -5,14 +5,18 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::base::Reason;
 use crate::base::reporting::quoted;
 use crate::cluster::{Cluster, ConfiguredSource, Pool, Template};
 use crate::inject::fixed_mounts::fixed_mounts;
-use crate::kubernetes::{list, object_name, text};
-use crate::manifest::KafkaContainer;
+use crate::kubernetes::{ACCEPT_ANNOTATION, annotation_lists, is_dns_name, list, object_name, text};
+use crate::manifest::{InjectionRefusal, KafkaContainer};
 
 /// The kubelet always mounts these read-only.
 const READ_ONLY_SOURCES: [&str; 5] = ["configMap", "secret", "projected", "downwardAPI", "image"];
+
+/// The kubelet and the Secrets Store CSI driver update these by replacing files, which a `subPath` does not follow.
+const UPDATED_SOURCES: [&str; 4] = ["secret", "configMap", "projected", "csi"];
 
 /// The first warning of each kind for each volume with a log directory. `set` is the StatefulSet of the pod.
 pub(crate) fn warnings(set: &Value, kafka: &KafkaContainer<'_>, pool: &Pool, cluster: &Cluster) -> Vec<String> {
@@ -65,6 +69,70 @@ pub(crate) fn fixed_file_warnings(kafka: &KafkaContainer<'_>, cluster: &Cluster)
         }
     }
     warnings
+}
+
+/// Refuses a `subPath` for `scramUsersFolder` that the `stored` StatefulSet lacks. That is null if there is none.
+pub(crate) fn check_new_mounts(set: &Value, stored: &Value, cluster: &Cluster) -> Result<(), InjectionRefusal> {
+    let reason = Reason::MountUnsupported;
+    let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
+    let known = sub_path_problems(stored, cluster);
+    match sub_path_problems(set, cluster).iter().find(|problem| !known.contains(problem)) {
+        Some(problem) if !annotation_lists(template, ACCEPT_ANNOTATION, reason.name()) => {
+            let accept = format!("To keep it, give the pod template the annotation {ACCEPT_ANNOTATION}: {reason}");
+            Err(InjectionRefusal::new(reason, format!("{problem}. {accept}")))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Why the users of a Secret, or their changes, do not reach the agents.
+pub(crate) fn users_folder_warnings(set: &Value, cluster: &Cluster) -> Vec<String> {
+    let Some((kafka, folder)) = broker_with_users_folder(set, cluster) else { return Vec::new() };
+    let mut warnings = sub_path_problems(set, cluster);
+    let Some(mount) = mount_of(&kafka, &folder) else {
+        warnings.push(format!("no volume is mounted at scramUsersFolder {folder}: mount the users' Secret there"));
+        return warnings;
+    };
+
+    let volume = volume(&kafka, text(mount, "name").unwrap_or_default()).unwrap_or(&Value::Null);
+    let projected = list(volume.get("projected"), "sources").iter().map(|source| source.pointer("/secret/name"));
+    let names = projected.chain([volume.pointer("/secret/secretName")]).flatten().filter_map(Value::as_str);
+    for name in names.filter(|name| !is_dns_name(name)).map(quoted) {
+        warnings.push(format!("scramUsersFolder: no Secret can have the name {name}: name one in the pods' namespace"));
+    }
+    warnings
+}
+
+/// For the mount that contains the folder, and for those of single files in it.
+fn sub_path_problems(set: &Value, cluster: &Cluster) -> Vec<String> {
+    let Some((kafka, folder)) = broker_with_users_folder(set, cluster) else { return Vec::new() };
+    let outer = mount_of(&kafka, &folder);
+    let mut problems = Vec::new();
+    for mount in kafka.list("volumeMounts") {
+        let path = text(mount, "mountPath").unwrap_or_default();
+        if (outer == Some(mount) || Path::new(path).starts_with(&folder)) && hides_changes(&kafka, mount) {
+            problems.push(format!(
+                "the mount at {} has a subPath or subPathExpr, so changed passwords and removed users do not reach \
+                 Kafka: mount a whole volume at scramUsersFolder {folder}",
+                quoted(path)
+            ));
+        }
+    }
+    problems
+}
+
+/// The agent gets no mount with a `subPathExpr`.
+fn hides_changes(kafka: &KafkaContainer<'_>, mount: &Value) -> bool {
+    let has = |key| text(mount, key).is_some_and(|value| !value.is_empty());
+    let volume = volume(kafka, text(mount, "name").unwrap_or_default()).unwrap_or(&Value::Null);
+    has("subPathExpr") || (has("subPath") && UPDATED_SOURCES.iter().any(|kind| volume.get(kind).is_some()))
+}
+
+/// Only the agents of brokers read the folder.
+fn broker_with_users_folder<'a>(set: &'a Value, cluster: &Cluster) -> Option<(KafkaContainer<'a>, String)> {
+    let folder = cluster.templates.scram_users_folder.as_ref()?.to_string();
+    let kafka = KafkaContainer::find(set.pointer("/spec/template")?).ok()?;
+    cluster.pool(object_name(set))?.roles.is_broker().then_some((kafka, folder))
 }
 
 /// The innermost mount that contains a path.
