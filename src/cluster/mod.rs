@@ -148,6 +148,6 @@ pub use ssl_engine::{
     BUILT_IN_JAR, ENGINE_CLASS, REPORT_FOLDER, is_engine_configured, jar_path, report_folder, report_path,
 };
 pub use template::{Template, TemplateError, TemplateVariable};
-pub use token_rules::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION, JWKS_KEY};
+pub use token_rules::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION, JWKS_KEY, TOKEN_HANDLER};
 pub use topology_rules::design_warnings;
 pub use typography::stray_character;

@@ -1,4 +1,4 @@
-//! Finds SASL/PLAIN users whose password is the reference of a config provider, or to a variable.
+//! Finds SASL/PLAIN users whose password is the reference of a config provider, or a placeholder.
 //!
 //! Kafka keeps a reference that it cannot resolve (`ConfigTransformer`). Its text, which is no secret, is then the password.
 
@@ -24,6 +24,11 @@ pub struct ReferencedPassword<'a> {
     pub span: Range<usize>,
 }
 
+/// How a text begins and ends that a tool for templates or secrets should have replaced: Argo CD's plug-in for Vault,
+/// SOPS, Helm, shells and GitHub, Azure DevOps, Bank-Vaults, vals and 1Password.
+const PLACEHOLDERS: [(&str, &str); 8] =
+    [("<", ">"), ("ENC[", "]"), ("{{", "}}"), ("${", "}"), ("#{", "}#"), ("vault:", ""), ("ref+", ""), ("op://", "")];
+
 /// A warning for each property with such a user.
 pub(super) fn password_reference_findings(properties: &BTreeMap<&str, &str>) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -32,8 +37,8 @@ pub(super) fn password_reference_findings(properties: &BTreeMap<&str, &str>) -> 
             let is_checked = properties.get(key.replace(JAAS_KEY, VALIDATOR_KEY).as_str()) == Some(&PLAIN_HANDLER);
             let effect = if is_checked { "that user cannot log in" } else { "anybody can log in with its text" };
             let message = format!(
-                "{key} has a reference as a user's password; if Kafka cannot resolve it, {effect}; want the whole JAAS \
-                 line from a Secret: docs/how-to/sasl.md#plain"
+                "{key} has a reference or a placeholder as a user's password; if nothing replaces it, {effect}; take the \
+                 whole JAAS line from a Secret: docs/how-to/sasl.md#plain"
             );
             findings.push(property_warning(Reason::PasswordIsReference, &message));
         }
@@ -77,18 +82,14 @@ pub fn placeholder_finding(key: &str, user: &str) -> Finding {
     property_warning(Reason::PasswordIsPlaceholder, &message)
 }
 
-/// Whether the whole password is `$NAME` in upper case, `$(NAME)`, `${NAME}`, or a reference that no config provider resolves.
+/// Whether the whole password is a text that should have been replaced. `PlainHandler.java` has the same forms.
 pub fn is_placeholder(password: &str, has_provider: impl Fn(&str) -> bool) -> bool {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
-    let between = |open: &str, close: char| password.strip_prefix(open)?.strip_suffix(close);
-
-    let Some(inner) = between("${", '}') else {
-        return between("$(", ')').is_some_and(is_name) || is_shell_variable(password);
-    };
-    match inner.split_once(':') {
-        Some((provider, place)) => is_name(provider) && !place.contains('}') && !has_provider(provider),
-        None => is_name(inner),
+    if references_in(password).any(|(provider, _)| has_provider(provider)) {
+        return false;
     }
+    let has_form = |(start, end): &(&str, &str)| password.strip_prefix(start).is_some_and(|rest| rest.ends_with(end));
+    // `jq -r` prints `null` for a missing field.
+    password == "null" || PLACEHOLDERS.iter().any(has_form) || is_pod_variable(password) || is_shell_variable(password)
 }
 
 /// Kafka does not trim the names in the list (AbstractConfig.instantiateConfigProviders).
@@ -138,7 +139,7 @@ pub fn referenced_passwords<'a>(key: &str, line: &'a str) -> Vec<ReferencedPassw
     for (name, text, span) in jaas_options(line) {
         let references = Vec::from_iter(references_in(text));
         if let Some(user) = name.strip_prefix("user_")
-            && (!references.is_empty() || names_variable(text))
+            && (!references.is_empty() || is_placeholder(text, |_| false))
         {
             passwords.push(ReferencedPassword { user, text, references, span });
         }
@@ -170,10 +171,10 @@ fn jaas_options(line: &str) -> Vec<(&str, &str, Range<usize>)> {
     options
 }
 
-/// Kafka expands none of these forms. The kubelet keeps `$(NAME)` if no earlier variable has that name.
-fn names_variable(password: &str) -> bool {
-    let is_between = |open: &str, close: char| password.starts_with(open) && password.ends_with(close);
-    is_between("${", '}') || is_between("$(", ')') || is_shell_variable(password)
+/// The kubelet keeps `$(NAME)` if no earlier variable has that name.
+fn is_pod_variable(password: &str) -> bool {
+    let Some(name) = password.strip_prefix("$(").and_then(|rest| rest.strip_suffix(')')) else { return false };
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c))
 }
 
 /// With a lower-case letter, it is more likely a real password.
@@ -212,26 +213,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_variable_is_a_placeholder() {
-        let check = |password| is_placeholder(password, |name| name == "dir");
-        for password in ["$A", "$ADMIN_2", "$(A_1)", "${a.b}", "${A:-default}", "${env:A}", "${file:/a b:c}"] {
-            assert!(check(password), "{password}");
+    fn placeholders_are_those_of_the_jar() {
+        for row in include_str!("../../tests/fixtures/passwords.txt").lines().skip(1) {
+            let (verdict, text) = row.split_once(' ').unwrap();
+            assert_eq!(is_placeholder(text, |_| false), verdict == "placeholder", "{row}");
         }
-        for password in [
-            "",
-            "$",
-            "$ecret7x",
-            "$1A",
-            "$A!",
-            "A$B",
-            "a$(B)",
-            "$(a)b$(c)",
-            "$(x!9#)",
-            "${a:b}c${d:e}",
-            "${dir:/a:b}",
-            "${}",
-        ] {
-            assert!(!check(password), "{password}");
+    }
+
+    #[test]
+    fn reference_with_a_provider_is_no_placeholder() {
+        for password in ["", "${dir:/a:b}", "${dir:/a:b}c${dir:/a:d}", "<${dir:/a:b}>"] {
+            assert!(!is_placeholder(password, |name| name == "dir"), "{password}");
         }
     }
 
@@ -243,6 +235,7 @@ mod tests {
         check(r#"user_${env:U}="${env:P}"user_b=${env:B}"#, &[r#"user_${env:U}="${env:P}""#, "user_b=${env:B}"]);
         check(r#"password="\" user_a=${env:A}" user_b="a${x}""#, &[]);
         check(r#"user_a="${A}" user_b='$(B)' user_c="$c""#, &[r#"user_a="${A}""#, "user_b='$(B)'"]);
+        check(r#"user_a=null user_b="<no value>" user_c="<c""#, &["user_a=null", r#"user_b="<no value>""#]);
         check("${dir:/a:users}", &[]);
     }
 }

@@ -71,6 +71,9 @@ pub(super) fn default_lines(cluster: &Cluster, node: &ClusterNode, lines: &[Prop
         if sees_all_passwords || find(VALIDATOR_KEY).is_some() || may_reject_brokers {
             continue;
         }
+        if let Some(login) = cluster.agent.sasl.as_ref().filter(|_| listener.is_between_nodes()) {
+            defaults.push(PropertyLine::new("kraftlet.agent.username", &login.username, PropertyOrigin::Default));
+        }
         let variant = if listener.is_between_nodes() { "$BetweenNodes" } else { "" };
         defaults.push(PropertyLine::new(
             key(VALIDATOR_KEY),

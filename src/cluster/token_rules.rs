@@ -3,6 +3,8 @@
 //! Only Kafka's own classes are judged. The case `kafka/token-rules` compares the rules with real releases.
 
 use crate::base::{Finding, Reason, Severity};
+use crate::cluster::derived_properties::super_users;
+use crate::cluster::listener::Listener;
 use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
 use crate::cluster::plain_handler::{JAAS_KEY, VALIDATOR_KEY};
@@ -10,6 +12,8 @@ use crate::cluster::property_check::{PropertyCheck, UnseenInputs, property_warni
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
 use crate::cluster::security_rules::{OAUTH_MODULE, is_misspelt};
 use crate::cluster::server_properties::ServerProperties;
+use crate::cluster::settings::Authorizer;
+use crate::cluster::ssl_engine::is_engine_configured;
 use crate::kafka::{JaasEntry, KafkaVersion};
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
@@ -20,6 +24,10 @@ const BROKER_VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.Bro
 const UNSECURED_HANDLER: &str = ".OAuthBearerUnsecuredValidatorCallbackHandler";
 /// Kafka's handler for Kerberos. It does not support the callback for tokens, so every such login fails.
 const CLOSING_HANDLER: &str = "org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler";
+
+/// The subclass of Kafka's handler in kraftlet's jar, which also rejects the principals in `RESERVED_KEY`.
+pub const TOKEN_HANDLER: &str = "dev.kraftlet.sasl.TokenHandler";
+const RESERVED_KEY: &str = "kraftlet.reserved.principals";
 
 pub const JWKS_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const JWT_VALIDATOR_KEY: &str = "sasl.oauthbearer.jwt.validator.class";
@@ -54,13 +62,24 @@ enum JwtValidator {
 pub(super) fn default_lines(cluster: &Cluster, lines: &[PropertyLine]) -> Vec<PropertyLine> {
     let lookup = |key: &str| lines.iter().rfind(|line| line.key == key).map(|line| line.value.trim());
 
+    // The principals of the nodes, which the agents share unless they have a login in `superUsers`.
+    let mut reserved = super_users(cluster);
+    reserved.retain(|principal| !cluster.super_users.contains(principal));
+    let can_reserve = !reserved.is_empty() && cluster.authorizer != Authorizer::None && is_engine_configured(lines);
+
     let mut defaults = Vec::new();
     for listener in token_listeners(Some(cluster.kafka_version), &lookup) {
         let is_login_of_nodes = cluster.listener(listener.name).is_some_and(|one| {
             one.is_between_nodes() && one.sasl_mechanisms.first() == Some(&SaslMechanism::OauthBearer)
         });
         let Some(handler) = listener.handler().or(listener.default_handler(is_login_of_nodes)) else { continue };
-        defaults.push(PropertyLine::new(listener.handler_key(), handler, PropertyOrigin::Default));
+        let is_for_clients = cluster.listener(listener.name).is_some_and(Listener::is_for_clients);
+        if can_reserve && is_for_clients && !is_login_of_nodes && handler == HANDLER {
+            defaults.push(PropertyLine::new(listener.handler_key(), TOKEN_HANDLER, PropertyOrigin::Default));
+            defaults.push(PropertyLine::new(RESERVED_KEY, reserved.join(";"), PropertyOrigin::Default));
+        } else {
+            defaults.push(PropertyLine::new(listener.handler_key(), handler, PropertyOrigin::Default));
+        }
 
         // Only 4.1.0 and 4.1.1 need it (CVE-2026-33557), but an image may be newer than `kafkaVersion`.
         let has_keys = listener.value(JWKS_KEY).is_some();
@@ -343,8 +362,9 @@ impl<'a> TokenListener<'a, '_> {
         }
     }
 
+    /// kraftlet's subclass counts as Kafka's handler.
     fn handler(&self) -> Option<&'a str> {
-        self.mechanism_value(VALIDATOR_KEY)
+        self.mechanism_value(VALIDATOR_KEY).map(|class| if class == TOKEN_HANDLER { HANDLER } else { class })
     }
 
     fn handler_key(&self) -> String {

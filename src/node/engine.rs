@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::base::disk::DiskStep;
 use crate::base::{HasReason, Reason, ReportedError, error_chain};
 use crate::cluster;
-use crate::cluster::{BUILT_IN_JAR, PLAIN_HANDLER};
+use crate::cluster::{BUILT_IN_JAR, PLAIN_HANDLER, TOKEN_HANDLER};
 use crate::node::inputs::NodeInputs;
 use crate::program::{CommandError, Exit};
 
@@ -44,11 +44,13 @@ pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<Di
     })?;
 
     // A jar has the names of its classes in plain text.
-    let needs_handler = inputs.server_properties.lines.iter().any(|line| line.value.starts_with(PLAIN_HANDLER));
-    if needs_handler && !String::from_utf8_lossy(&jar).contains(&PLAIN_HANDLER.replace('.', "/")) {
-        let message =
-            format!("the given jar lacks {PLAIN_HANDLER}; want that of kraftlet engine-jar, or the built-in one");
-        return Err(CommandError::new(Exit::ActionRequired, Reason::EngineJarInvalid, message));
+    for class in [PLAIN_HANDLER, TOKEN_HANDLER] {
+        let is_needed = inputs.server_properties.lines.iter().any(|line| line.value.starts_with(class));
+        if is_needed && !String::from_utf8_lossy(&jar).contains(&class.replace('.', "/")) {
+            let message =
+                format!("the given jar lacks {class}: give that of this release, or none for the built-in one");
+            return Err(CommandError::new(Exit::ActionRequired, Reason::EngineJarInvalid, message));
+        }
     }
     Ok(vec![
         DiskStep::CreateDir { path: cluster::report_folder(&inputs.run_folder), mode: REPORT_FOLDER_MODE },

@@ -30,6 +30,9 @@ pub(super) fn omit_users_without_password(
             continue;
         }
 
+        if line.key.ends_with("plain.sasl.jaas.config") {
+            line.value = with_provided_placeholders(line, &resolver, may_have_provider);
+        }
         let mut value = line.value.clone();
         for password in cluster::referenced_passwords(&line.key, &line.value).into_iter().rev() {
             let is_placeholder = cluster::is_placeholder(password.text, may_have_provider);
@@ -54,4 +57,22 @@ pub(super) fn omit_users_without_password(
         line.value = value;
     }
     warnings
+}
+
+/// Resolves each reference that supplies a placeholder, as a password or in a whole JAAS line. All others stay.
+fn with_provided_placeholders(
+    line: &PropertyLine,
+    resolver: &ReferenceResolver<'_>,
+    has_provider: impl Fn(&str) -> bool,
+) -> String {
+    let is_placeholder = |text: &str| cluster::is_placeholder(text, &has_provider);
+    let mut value = line.value.clone();
+    for (provider, place) in cluster::references_in(&line.value) {
+        let ReferenceTarget::Value(found) = resolver.resolve(provider, place) else { continue };
+        let passwords = cluster::referenced_passwords(&line.key, &found);
+        if is_placeholder(&found) || passwords.iter().any(|password| is_placeholder(password.text)) {
+            value = value.replace(&format!("${{{provider}:{place}}}"), &found);
+        }
+    }
+    value
 }

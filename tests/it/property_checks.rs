@@ -252,9 +252,13 @@ fn variable_without_a_name_sets_no_property() {
 
 /// The value that Kafka reads for a key of the listener CLIENT; empty if there is none.
 fn written(cluster: &LocalCluster, key: &str) -> String {
+    written_value(cluster, &format!("listener.name.client.{key}"))
+}
+
+fn written_value(cluster: &LocalCluster, key: &str) -> String {
     let read = |name| fs::read_to_string(cluster.path("pods/demo-0/run").join(name)).unwrap_or_default();
     let files = read("secrets.properties") + &read("server.properties");
-    let prefix = format!("listener.name.client.{key}=");
+    let prefix = format!("{key}=");
     files.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap_or_default().to_owned()
 }
 
@@ -282,12 +286,13 @@ fn node_with_tokens(release: &str) -> LocalCluster {
 #[test]
 fn token_listener_gets_the_classes_that_users_omit() {
     let of_kafka = ".OAuthBearerValidatorCallbackHandler";
+    let ours = "dev.kraftlet.sasl.TokenHandler";
     let closing = ".SaslServerCallbackHandler";
     let named = format!("{KEYS}listener.name.client.{HANDLER}=");
 
     for (release, lines, want_handler, has_validator) in [
-        ("3.9.2", format!("{KEYS}sasl.oauthbearer.expected.issuer=a"), of_kafka, true),
-        ("3.9.2", format!("{KEYS}sasl.oauthbearer.allow.unverified.issuer=true"), of_kafka, true),
+        ("3.9.2", format!("{KEYS}sasl.oauthbearer.expected.issuer=a"), ours, true),
+        ("3.9.2", format!("{KEYS}sasl.oauthbearer.allow.unverified.issuer=true"), ours, true),
         ("3.9.2", format!("{KEYS}sasl.oauthbearer.allow.unverified.issuer=no"), closing, false),
         ("3.9.2", KEYS.to_owned(), closing, false),
         (
@@ -298,7 +303,7 @@ fn token_listener_gets_the_classes_that_users_omit() {
         ),
         ("4.1.1", format!("{named}@{of_kafka}"), of_kafka, true),
         // Kafka ignores the class without the mechanism in its key.
-        ("4.4.0", format!("{KEYS}{CLAIMS}listener.name.client.sasl.server.callback.handler.class=a.B"), of_kafka, true),
+        ("4.4.0", format!("{KEYS}{CLAIMS}listener.name.client.sasl.server.callback.handler.class=a.B"), ours, true),
         ("4.1.1", format!("{named}a.Own"), "a.Own", false),
         ("4.1.1", String::new(), closing, false),
         ("4.4.0", KEYS.to_owned(), closing, false),
@@ -313,6 +318,27 @@ fn token_listener_gets_the_classes_that_users_omit() {
         let printed = text(&output.stdout);
         assert_eq!(printed.contains("[TokenLoginClosed]"), want_handler == closing, "{printed}");
         assert!(!printed.contains("ignores this key"), "{printed}");
+    }
+}
+
+#[test]
+fn tokens_cannot_have_the_name_of_the_nodes() {
+    for (settings, want) in [
+        ("", "User:CN=demo-node"),
+        (AGENT_LOGIN, "User:CN=demo-node"),
+        ("superUsers: ['User:CN=demo-node']\n", ""),
+        ("authorizer: none\n", ""),
+        ("reload: adminApi\n", ""),
+    ] {
+        let cluster = cluster_with(&(listeners(TLS, &sasl("OAUTHBEARER")) + settings), &format!("{KEYS}{CLAIMS}"));
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+        assert_eq!(written_value(&cluster, "kraftlet.reserved.principals").replace('\\', ""), want, "{settings}");
+        let handler = written(&cluster, HANDLER);
+        assert_eq!(handler.ends_with(".OAuthBearerValidatorCallbackHandler"), want.is_empty(), "{settings}");
+
+        fs::write(cluster.path("old.jar"), b"PK\x03\x04 dev/kraftlet/sasl/PlainHandler").unwrap();
+        let with_old_jar = cluster.run(&["init", "--engine-jar", "old.jar"], &[POD_VARIABLE]);
+        assert_eq!(text(&with_old_jar.stderr).contains("[EngineJarInvalid]"), !want.is_empty(), "{settings}");
     }
 }
 
@@ -343,6 +369,8 @@ fn token_login_of_the_nodes_is_refused_and_not_closed() {
     assert_exit(&restart_with(&cluster, &format!("listener.name.internal.{HANDLER}={UNSECURED}")), 0, &[]);
     let login = "listener.name.internal.oauthbearer.sasl.login.callback.handler.class=a.Login";
     assert_exit(&restart_with(&cluster, &format!("{keys}{login}")), 0, &[]);
+    let handler = written_value(&cluster, &format!("listener.name.internal.{HANDLER}"));
+    assert!(handler.ends_with(".OAuthBearerValidatorCallbackHandler"), "{handler}");
 }
 
 #[test]
@@ -479,6 +507,10 @@ fn user_with_a_placeholder_is_omitted() {
         ("", "${ADMIN_PASSWORD}", true),
         ("", "$ADMIN_PASSWORD", true),
         ("", "$ecret7x", false),
+        ("", "null", true),
+        ("", "<path:kv/data/kafka#admin>", true),
+        ("", "{{ .admin }}", true),
+        ("", "a<b>c{{7", false),
         ("", "${env:ADMIN_PASSWORD}", true),
         ("config.providers=env\n", "${env:ADMIN_PASSWORD}", true),
         (provider, "${env:ADMIN_PASSWORD}", false),
@@ -492,6 +524,42 @@ fn user_with_a_placeholder_is_omitted() {
         let line = written(&cluster, "plain.sasl.jaas.config");
         assert!(line.contains("hunter2") && line.contains("user_admin") != is_omitted, "{line}");
     }
+}
+
+#[test]
+fn without_the_jar_a_provided_placeholder_omits_its_user() {
+    let settings = format!("{}reload: adminApi\n", listeners(TLS, &sasl("PLAIN")));
+    let with_references = format!(r#"{PLAIN} user_shop="${{env:SHOP}}" user_admin="${{env:A}}";"#);
+    let whole = |password| format!(r#"{PLAIN} user_shop="hunter2" user_admin="{password}";"#);
+
+    for (line, value, want) in [
+        (with_references.as_str(), "null".to_owned(), format!(r#"{PLAIN} user_shop="${{env:SHOP}}" ;"#)),
+        (with_references.as_str(), "k3Vq0sLx".to_owned(), with_references.clone()),
+        ("${env:A}", whole("<no value>"), format!("{PLAIN} user_shop=\"hunter2\" ;")),
+        ("${env:A}", whole("k3Vq0sLx"), "${env:A}".to_owned()),
+    ] {
+        let lines = format!("{ENV_PROVIDER}listener.name.client.plain.sasl.jaas.config={line}");
+        let cluster = cluster_with(&settings, &lines);
+        assert_exit(&cluster.init(&[POD_VARIABLE, ("SHOP", "hunter2"), ("A", &value)]), 0, &[]);
+        assert_eq!(written(&cluster, "plain.sasl.jaas.config"), want, "{value}");
+    }
+}
+
+#[test]
+fn provided_placeholder_of_nodes_stops_only_a_new_cluster() {
+    let lines = format!(
+        "{ENV_PROVIDER}listener.name.internal.plain.sasl.jaas.config={PLAIN} username=\"node\" password=\"${{env:N}}\" \
+         user_node=\"${{env:N}}\" user_agent=\"${{env:AGENT}}\" user_other=\"${{env:N}}\";"
+    );
+    let cluster = cluster_with(&(listeners(&sasl("PLAIN"), TLS) + AGENT_LOGIN), &lines);
+    let init = |password| cluster.init(&[POD_VARIABLE, ("N", password), ("AGENT", "hunter2")]);
+    assert_exit(&init("null"), 64, &["User:node", "[PasswordIsPlaceholder]"]);
+    assert_exit(&init("hunter2"), 0, &[]);
+
+    assert_exit(&init("null"), 0, &[]);
+    let line = written_value(&cluster, "listener.name.internal.plain.sasl.jaas.config");
+    assert!(line.contains(r#"password="null" user_node="null""#) && !line.contains("user_other"), "{line}");
+    assert_eq!(written_value(&cluster, "kraftlet.agent.username"), "agent");
 }
 
 #[test]
@@ -512,7 +580,12 @@ fn placeholder_of_nodes_or_agents_stops_only_a_new_cluster() {
         format!(r#"listener.name.internal.plain.sasl.jaas.config={PLAIN} {users} user_other="$(C)";"#)
     };
 
-    for (lines, user) in [(line("$(A)", "hunter2"), "user_node"), (line("hunter2", "${env:B}"), "user_agent")] {
+    for (lines, user) in [
+        (line("$(A)", "hunter2"), "user_node"),
+        (line("<path:kv/kafka#node>", "hunter2"), "user_node"),
+        (line("hunter2", "${env:B}"), "user_agent"),
+        (line("hunter2", "null"), "user_agent"),
+    ] {
         let cluster = cluster_with(&(settings.clone() + AGENT_LOGIN), "");
         assert_exit(&restart_with(&cluster, &lines), 64, &["[PasswordIsPlaceholder]"]);
         assert!(cluster.files("pods").is_empty());
@@ -548,8 +621,10 @@ fn placeholder_of_the_brokers_stops_new_controllers() {
 fn placeholder_becomes_no_scram_credential() {
     let cluster =
         cluster_with("scramUsers: [{name: a, mechanism: SCRAM-SHA-512, passwordFile: FOLDER/password}]\n", "");
-    fs::write(cluster.path("password"), "${PASSWORD}\n").unwrap();
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["[PasswordIsPlaceholder]"]);
+    for password in ["${PASSWORD}\n", "null\n", "<path:kv/data/kafka#a>"] {
+        fs::write(cluster.path("password"), password).unwrap();
+        assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &["[PasswordIsPlaceholder]"]);
+    }
 }
 
 #[test]
@@ -669,7 +744,7 @@ fn user_is_omitted_if_its_password_is_seen_to_be_missing() {
         assert_exit(&output, 0, &[]);
 
         let printed = text(&output.stdout);
-        assert!(printed.contains("if Kafka cannot resolve it, that user cannot log in"), "{printed}");
+        assert!(printed.contains("if nothing replaces it, that user cannot log in"), "{printed}");
         assert_eq!(printed.contains("user gone is omitted"), is_omitted, "{printed}");
 
         let written = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();

@@ -93,7 +93,7 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Write the password to the Secret again.
     PasswordInvalid,
 
-    /// A user's password is only a placeholder, such as `$(NAME)`, so anybody can log in with that text.
+    /// A user's password is only a placeholder, such as `$(NAME)` or `null`, so anybody can log in with that text.
     ///
     /// [Give the user a real password](checks.md#referenced-passwords), and restart the pods.
     PasswordIsPlaceholder,

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cases::sasl::guide_node::{GuideNode, POD};
+use crate::cases::sasl::guide_node::{GuideNode, NODE_NAME, POD};
 use crate::cluster::tools::run_tools;
 use crate::harness::case::CaseContext;
 use crate::process::{ProcessOutput, run_command};
@@ -63,8 +63,11 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
     check_acls(context, &node)?;
 
     node.cluster.stop_pod(POD)?;
+    node.add_values(&format!("settings: {{superUsers: ['User:{NODE_NAME}']}}"))?;
     init_with_users(context, &mut node)?;
     node.start_kafka()?;
+    let token = node.issuer.token_with("client_id", json!(NODE_NAME))?;
+    context.verify("the nodes' name logs in once superUsers has it", node.connect("TOKEN")?.bearer(&token)?)?;
     check_removal(context, &node)?;
     remove_scram_user(context, &node)
 }
@@ -104,6 +107,8 @@ fn check_tokens(context: &CaseContext<'_>, node: &GuideNode) -> Result<()> {
         ("expired", issuer.token_with("exp", json!(jiff::Timestamp::now().as_second() - 600))?),
         ("for another audience", issuer.token_with("aud", json!("other"))?),
         ("of another issuer", issuer.token_with("iss", json!("other"))?),
+        ("named like the nodes", issuer.token_with("client_id", json!(NODE_NAME))?),
+        ("named like the nodes, between blanks", issuer.token_with("client_id", json!(format!(" {NODE_NAME} ")))?),
     ] {
         context.verify(&format!("a token that is {defect} is rejected"), !node.connect("TOKEN")?.bearer(&token)?)?;
     }

@@ -20,6 +20,7 @@ use crate::manual::first_block;
 use crate::process::ProcessOutput;
 
 pub(super) const POD: &str = "demo-0";
+pub(super) const NODE_NAME: &str = "CN=demo-node";
 
 pub(super) struct GuideNode {
     pub cluster: TestCluster,

@@ -10,7 +10,7 @@ use kraftlet::base::Finding;
 use kraftlet::cluster::{SettingsUpdate, parse_settings};
 use serde_json::{Value, json};
 
-use crate::cases::sasl::guide_node::{GuideNode, POD};
+use crate::cases::sasl::guide_node::{GuideNode, NODE_NAME, POD};
 use crate::cases::sasl::issuer::TOKEN_PATH;
 use crate::harness::case::CaseContext;
 use crate::openssl::{KeyFormat, OpensslPki, TWENTY_DAYS};
@@ -58,6 +58,9 @@ const TABLE: &[(&str, &str, Login, [bool; 2])] = &[
     ("nothing",                "LOGIN",    Login::Plain("braces", "Tr0ub${a:b}4"),      [true, true]),
     ("nothing",                "LOGIN",    Login::Plain("admin", "$(ADMIN_PASSWORD)"),  [false, false]),
     ("nothing",                "LOGIN",    Login::Plain("shell", "$ADMIN_PASSWORD"),    [false, false]),
+    ("nothing",                "LOGIN",    Login::Plain("argo", "<path:kv/a#b>"),       [false, false]),
+    ("nothing",                "LOGIN",    Login::Plain("jq", "null"),                  [false, false]),
+    ("nothing",                "NODES",    Login::Plain("jq", "null"),                  [false, false]),
     ("the option",             "LOGIN",    Login::Plain("option", PASSWORD),            [true, false]),
     ("the variable",           "LOGIN",    Login::Plain("alice", PASSWORD),             [true, false]),
     ("the variable",           "LOGIN",    Login::Plain("alice", "${env:GONE}"),        [false, false]),
@@ -94,7 +97,7 @@ extraListeners:
 - {name: COMPANY, port: 9096, for: [clients], certificate: company}
 - {name: LOGIN, port: 9097, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]}
 - {name: SCRAM, port: 9099, for: [clients], securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512]}
-env: [{name: STAYS, value: k3Vq0sLx}, {name: GONE, value: k3Vq0sLx}]
+env: [{name: STAYS, value: k3Vq0sLx}, {name: GONE, value: k3Vq0sLx}, {name: JQ, value: "null"}]
 settings:
   scramUsers: [{name: reports, mechanism: SCRAM-SHA-512, passwordFile: /etc/users/reports}]
   certificates:
@@ -115,10 +118,10 @@ settings:
         org.apache.kafka.common.security.plain.PlainLoginModule required username="alice" user_shop="${env:STAYS}"
         user_dollar="$ecret7x" user_braces="Tr0ub${a:b}4" user_admin="$(ADMIN_PASSWORD)" user_shell="$ADMIN_PASSWORD"
         user_option="k3Vq0sLx" user_alice="${env:GONE}" user_part="a-${env:GONE}" user_key="${dir:/etc/users:key}"
-        user_unseen="${dir:/etc/unseen:unseen}";
+        user_unseen="${dir:/etc/unseen:unseen}" user_argo="<path:kv/a#b>" user_jq="${env:JQ}";
       listener.name.nodes.plain.sasl.jaas.config: >-
         org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="${env:GONE}"
-        user_node="${env:GONE}" user_other="${env:GONE}";
+        user_node="${env:GONE}" user_other="${env:GONE}" user_jq="${env:JQ}";
 "#;
 
 pub(super) fn run(context: &CaseContext<'_>, spec: StrangerCluster) -> Result<()> {
@@ -156,6 +159,10 @@ pub(super) fn run(context: &CaseContext<'_>, spec: StrangerCluster) -> Result<()
 
     wrong.extend(wrong_rows(context, &node, true)?);
     context.verify_observed("each login has the result of the table", wrong.is_empty(), wrong.join("\n"))?;
+    if spec.reload == "engine" {
+        let token = node.issuer.token_with("client_id", json!(NODE_NAME))?;
+        context.verify("a token with the nodes' name is rejected", !node.connect("TOKEN")?.bearer(&token)?)?;
+    }
     if needs_allowed_urls(&node) {
         let is_admitted = node.connect("FETCH")?.bearer(&node.issuer.valid_token()?)?;
         context.verify("a listener with a login handler and only variables admits a token", is_admitted)?;

@@ -143,7 +143,7 @@ final class NodeAccess {
         }
         String error = null;
         try {
-            // An agent of an earlier release writes no list.
+            // The sidecar of an application writes no list.
             if (revoked != RevocationList.EMPTY || !Files.notExists(listFile)) {
                 enforce(RevocationList.read(listFile), stores);
             }

@@ -1,11 +1,15 @@
 package dev.kraftlet.sasl;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.nio.file.Files;
+import java.nio.file.Paths;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import javax.security.auth.callback.Callback;
 import javax.security.auth.callback.NameCallback;
@@ -33,6 +37,25 @@ class PlainHandlerTest {
     }
 
     @Test
+    void placeholdersAreThoseOfKraftlet() throws Exception {
+        List<String> rows = Files.readAllLines(Paths.get("../../tests/fixtures/passwords.txt"));
+        for (String row : rows.subList(1, rows.size())) {
+            String text = row.split(" ", 2)[1];
+            assertEquals(row.startsWith("password "), admits(new PlainHandler(), "a", text, text), row);
+            assertEquals(row.startsWith("password "), admits(new PlainHandler.BetweenNodes(), "a", text, text), row);
+            assertTrue(admits(new PlainHandler.BetweenNodes(), "node", text, text), row);
+            assertTrue(admits(new PlainHandler.BetweenNodes(), "agent", text, text), row);
+        }
+    }
+
+    @Test
+    void superUsersAreSparedOnlyIfTheUserOfNodesIsUnknown() throws Exception {
+        assertFalse(admits(new PlainHandler.BetweenNodes(), "admin", "null", "null"));
+        assertTrue(admits(new PlainHandler.BetweenNodes(), null, "admin", "null", "null"));
+        assertFalse(admits(new PlainHandler.BetweenNodes(), null, "other", "null", "null"));
+    }
+
+    @Test
     void nodesAndAgentsAreNotLockedOut() throws Exception {
         assertTrue(admits(new PlainHandler.BetweenNodes(), "node", "${env:A}", "${env:A}"));
         assertTrue(admits(new PlainHandler.BetweenNodes(), "agent", "$A", "$A"));
@@ -40,15 +63,21 @@ class PlainHandlerTest {
     }
 
     private static boolean admits(PlainHandler handler, String user, String expected, String sent) throws Exception {
+        return admits(handler, "node", user, expected, sent);
+    }
+
+    private static boolean admits(PlainHandler handler, String ofNodes, String user, String expected, String sent)
+            throws Exception {
         Map<String, String> options = new HashMap<>();
-        options.put("username", "node");
+        options.put("username", ofNodes);
         options.put("user_" + user, expected);
         AppConfigurationEntry entry =
                 new AppConfigurationEntry(PlainLoginModule.class.getName(), LoginModuleControlFlag.REQUIRED, options);
-        handler.configure(
-                Collections.singletonMap("config.providers", Arrays.asList("env", "dir")),
-                "PLAIN",
-                Collections.singletonList(entry));
+        Map<String, Object> configs = new HashMap<>();
+        configs.put("config.providers", Arrays.asList("env", "dir"));
+        configs.put("super.users", "User:CN=demo-node;User:admin");
+        configs.put("kraftlet.agent.username", "agent");
+        handler.configure(configs, "PLAIN", Collections.singletonList(entry));
 
         PlainAuthenticateCallback login = new PlainAuthenticateCallback(sent.toCharArray());
         handler.handle(new Callback[] {new NameCallback("name", user), login});

@@ -218,6 +218,12 @@ class NodeAccessTest {
     }
 
     @Test
+    void applicationWithoutAListReportsNoError() throws Exception {
+        listener();
+        awaitReport("revoked.json", "\"list\":null,\"error\":null");
+    }
+
+    @Test
     void damagedOrMissingListKeepsThePreviousOne() throws Exception {
         FileSslEngineFactory listener = listener();
         for (String text : Arrays.asList("", "revoked 1\nissuer *\n", "revoked 3\nend\n", "revoked 1\n1f\nend\n", null)) {
