@@ -22,11 +22,6 @@ pub(super) const CONFIRMATION_PREFIX: &str = "kraftlet-confirm-";
 /// With two mechanisms, their records fit into one request.
 const MAX_USERS: usize = 1000;
 
-/// What the tools for templates and secrets would have replaced, beyond the references of [`is_placeholder`]: Argo CD's
-/// plug-in for Vault, SOPS, Helm, GitHub, Azure DevOps, Bank-Vaults, vals and 1Password.
-const PLACEHOLDERS: [(&str, &str); 8] =
-    [("<", ">"), ("ENC[", "]"), ("{{", "}}"), ("${", "}"), ("#{", "}#"), ("vault:", ""), ("ref+", ""), ("op://", "")];
-
 impl MountedUsers {
     /// An error is the reason why no login may be changed.
     pub fn new(files: &[(&str, &[u8])]) -> Result<Self, String> {
@@ -83,8 +78,7 @@ fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
     if let Some(part) = unintended_part(&password) {
         return Err(format!("its key has {part}"));
     }
-    let has_form = |(start, end): &(&str, &str)| password.starts_with(start) && password.ends_with(end);
-    if is_placeholder(&password, |_| false) || PLACEHOLDERS.iter().any(has_form) {
+    if is_placeholder(&password, |_| false) {
         return Err("its key has a placeholder that nothing has replaced".to_owned());
     }
     Ok(password)
@@ -99,8 +93,16 @@ mod tests {
         for text in ["a<b> $c", "a<b> $c\r\n"] {
             assert_eq!(password(text.as_bytes()).unwrap().as_str(), "a<b> $c");
         }
-        let placeholders =
-            ["${PW}", "$PW", "${{ secrets.PW }}", "<path:kv/kafka#ann>", "ENC[AES256_GCM]", "#{PW}#", "op://a/b"];
+        let placeholders = [
+            "null",
+            "${PW}",
+            "$PW",
+            "${{ secrets.PW }}",
+            "<path:kv/kafka#ann>",
+            "ENC[AES256_GCM]",
+            "#{PW}#",
+            "op://a/b",
+        ];
         for text in placeholders.into_iter().chain(["\"${PW}\"", "\u{feff}pw", "\u{feff}", "pw ", "-----BEGIN\nAAAA\n"])
         {
             assert!(password(text.as_bytes()).is_err(), "{text}");
