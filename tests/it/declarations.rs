@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kraftlet::cluster::{FollowedUsers, ServerProperties, parse_settings};
 use kraftlet::inject::{ManifestInputs, check_files};
 use kraftlet::kafka::ScramMechanism;
-use kraftlet::operations::declarations::{MountedUsers, RecordKey, UserPlanner};
+use kraftlet::operations::declarations::{MountedUsers, OWN_ITERATIONS, RecordKey, UserPlanner};
 use serde_json::{Value, json};
 
 use crate::settings_changes::{assert_refused, commit, config_map, update};
@@ -87,7 +87,9 @@ fn secret_of_one_login_is_recognised() {
     for key in ["KAFKA_USERNAME", "sasl.username", "saslUserName", "user-name", "KAFKA_PASSWORD", "client-passwords"] {
         assert!(is_refused(&["ann", key]), "{key}");
     }
-    assert!(is_refused(&["sasl-user", "sasl-password"]));
+    for pair in [["sasl-user", "sasl-password"], ["KAFKA_USER", "KAFKA_PASS"], ["user", "pwd"]] {
+        assert!(is_refused(&pair), "{pair:?}");
+    }
     assert!(!is_refused(&["orders-user", "user", "reset-password", "password-service", "username-checker"]));
 }
 
@@ -113,6 +115,26 @@ fn empty_key_spares_nodes_and_bookkeeping() {
         deletions(&["a", "b"], &[("a", ""), ("node", ""), ("kraftlet:v1:keep", ""), ("new", "")]);
     assert_eq!(deleted, ["a"]);
     assert_eq!(held_back, None);
+}
+
+#[test]
+fn login_of_a_former_field_can_be_deleted() {
+    assert_eq!(deletions(&["KAFKA_USERNAME"], &[("KAFKA_USERNAME", "")]).0, ["KAFKA_USERNAME"]);
+}
+
+#[test]
+fn only_the_login_with_the_password_null_is_deleted() {
+    let mechanism = ScramMechanism::Sha512;
+    let settings = &FollowedUsers { folder: None, mechanisms: [mechanism].into(), of_nodes: [].into() };
+    let mounted = &MountedUsers::new(&[("a", b"null"), ("b", b"null")]).unwrap();
+    let key = &RecordKey::new(&("kraftlet:v1:key:1".to_owned(), mechanism), b"key");
+    let [public, secret] = ["a", "b"].map(|user| (user.to_owned(), mechanism));
+    let stored = [key.record(&public, "null"), key.record(&secret, "real"), public.clone(), secret];
+    let logins = &stored.map(|login| (login, OWN_ITERATIONS)).into();
+
+    let plan = UserPlanner { settings, mounted, key, logins, seen: &BTreeMap::new() }.plan(|_, _| false);
+    assert_eq!(plan.changes.len(), 1);
+    assert!(plan.changes[0].deletions.contains(&public));
 }
 
 #[test]

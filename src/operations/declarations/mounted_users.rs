@@ -33,12 +33,6 @@ impl MountedUsers {
         if files.len() > MAX_USERS {
             return Err(format!("the folder has {} files; want at most {MAX_USERS}", files.len()));
         }
-        if let Some(name) = field_of_login(files) {
-            return Err(format!(
-                "the Secret has the key {name}, so it seems to describe one login. Use the name of each user as a key, \
-                 with its password as the value"
-            ));
-        }
 
         let mut users = Self { passwords: BTreeMap::new(), empty_keys: BTreeSet::new() };
         for (name, bytes) in files {
@@ -47,6 +41,12 @@ impl MountedUsers {
             } else {
                 users.passwords.insert((*name).to_owned(), password(bytes));
             }
+        }
+        if let Some(name) = field_of_login(users.passwords.keys()) {
+            return Err(format!(
+                "the Secret has the key {name}, so it seems to describe one login. Use the name of each user as a key, \
+                 with its password as the value"
+            ));
         }
         Ok(users)
     }
@@ -61,15 +61,17 @@ impl MountedUsers {
 }
 
 /// A key such as `KAFKA_USERNAME`. Taken for a user, it would get a password that others know.
-fn field_of_login<'a>(files: &[(&'a str, &[u8])]) -> Option<&'a str> {
-    let names = BTreeSet::from_iter(files.iter().map(|(name, _)| name.to_lowercase()));
-    let is_field = |name: &str| match name.strip_suffix("password") {
-        // A service may be called `reset-password`.
-        Some(start) if start.ends_with('-') => names.contains(&format!("{start}user")),
-        Some(_) => true,
-        None => ["username", "user_name", "user-name", "passwords"].iter().any(|end| name.ends_with(end)),
+fn field_of_login<'a>(keys: impl Iterator<Item = &'a String> + Clone) -> Option<&'a String> {
+    let names = BTreeSet::from_iter(keys.clone().map(|key| key.to_lowercase()));
+    let is_field = |name: &str| {
+        // Services may be called `orders-user` and `reset-password`, so these count only as a pair.
+        if let Some(start) = name.strip_suffix("user") {
+            return ["pass", "password", "pwd"].iter().any(|end| names.contains(&format!("{start}{end}")));
+        }
+        let ends = ["username", "user_name", "user-name", "password", "passwords"];
+        ends.iter().any(|end| name.ends_with(end)) && !name.ends_with("-password")
     };
-    files.iter().map(|(name, _)| *name).find(|name| is_field(&name.to_lowercase()))
+    keys.into_iter().find(|key| is_field(&key.to_lowercase()))
 }
 
 fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {

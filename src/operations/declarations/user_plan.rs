@@ -193,7 +193,10 @@ impl UserPlanner<'_> {
         let mut changes = Vec::new();
         for login in self.logins.keys() {
             let user = &login.0;
-            if self.mounted.passwords.contains_key(user) || self.is_of_nodes(user) {
+            // Up to 0.10.0, the agents took this placeholder for a password.
+            let is_public = || self.logins.contains_key(&self.key.record(login, "null"));
+            let has_key = self.mounted.passwords.get(user).is_some_and(|password| password.is_ok() || !is_public());
+            if has_key || self.is_of_nodes(user) {
                 continue;
             }
             let mut deletions = records.remove(login).unwrap_or_default();

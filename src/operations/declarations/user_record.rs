@@ -45,7 +45,7 @@ impl RecordKey {
         logins.iter().find(|(login, iterations)| is_key(login, **iterations)).map(|(login, _)| login)
     }
 
-    pub(super) fn record(&self, (user, mechanism): &ScramLogin, password: &str) -> ScramLogin {
+    pub fn record(&self, (user, mechanism): &ScramLogin, password: &str) -> ScramLogin {
         let hash = self.hash([user, &mechanism.to_string(), password]).stored_prefix();
         (format!("{PREFIX}{}:{hash}:{user}", self.id), *mechanism)
     }
