@@ -139,13 +139,13 @@ fn only_the_login_with_the_password_null_is_deleted() {
 
 #[test]
 fn deletion_of_most_users_needs_its_confirmation() {
-    let existing = ["a", "b", "c", "d"];
+    let existing = ["a", "b", "c", "d", "x", "y", "z"];
     let emptied = [("a", ""), ("b", ""), ("c", "")];
     let with = |more: &[(&str, &str)]| deletions(&existing, &[&emptied, more].concat());
     assert_eq!(deletions(&existing, &emptied[..2]).0, ["a", "b"]);
     assert_eq!(with(&[("x", "1"), ("y", "1"), ("z", "1")]).0, ["a", "b", "c"]);
 
-    let (deleted, confirmation) = with(&[("x", "1"), ("y", "1")]);
+    let (deleted, confirmation) = with(&[("x", "1"), ("y", "1"), ("new", "1")]);
     assert!(deleted.is_empty());
     let confirmation = confirmation.unwrap();
     assert_eq!(with(&[(&confirmation, "")]).0, ["a", "b", "c"]);

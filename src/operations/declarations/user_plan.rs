@@ -111,7 +111,9 @@ impl UserPlanner<'_> {
 
         let deletions = self.plan_deletions(records, &mut plan.differences);
         plan.held_back = self.held_back(&deletions);
-        if plan.held_back.is_none() {
+        if plan.held_back.is_some() {
+            plan.changes.extend(deletions.into_iter().filter_map(|change| self.record_hold(change.login)));
+        } else {
             plan.changes.extend(deletions);
         }
         plan
@@ -210,11 +212,28 @@ impl UserPlanner<'_> {
         changes
     }
 
+    /// New keys do not count as remaining users, because another Secret may have been mounted by mistake.
     fn held_back(&self, deletions: &[LoginChange]) -> Option<HeldDeletions> {
         let users = BTreeSet::from_iter(deletions.iter().map(|change| change.login.0.clone()));
+        let existing = BTreeSet::from_iter(self.logins.keys().map(|(user, _)| user));
+        let remaining = self.mounted.passwords.keys().filter(|user| existing.contains(user)).count();
+        let was_held = deletions.iter().any(|change| self.logins.contains_key(&self.hold_record(&change.login)));
+        if users.len() < MIN_HELD_DELETIONS || (users.len() <= remaining && !was_held) {
+            return None;
+        }
         let confirmation = format!("{CONFIRMATION_PREFIX}{}", self.key.hash(users.iter().map(String::as_str)).short());
-        let is_most = users.len() >= MIN_HELD_DELETIONS && users.len() > self.mounted.passwords.len();
-        (is_most && !self.mounted.empty_keys.contains(&confirmation)).then_some(HeldDeletions { users, confirmation })
+        (!self.mounted.empty_keys.contains(&confirmation)).then_some(HeldDeletions { users, confirmation })
+    }
+
+    /// Without this record, the hold would end as soon as enough new keys have logins.
+    fn record_hold(&self, login: ScramLogin) -> Option<LoginChange> {
+        let record = self.hold_record(&login);
+        let is_new = !self.logins.contains_key(&record);
+        is_new.then_some(LoginChange { login, password: None, new_record: Some(record), deletions: Vec::new() })
+    }
+
+    fn hold_record(&self, login: &ScramLogin) -> ScramLogin {
+        self.key.record(login, "")
     }
 
     fn is_own(&self, login: &ScramLogin) -> bool {

@@ -95,7 +95,7 @@ fn change_and_remove(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.change_secret(&USERS, 2).map(drop)
 }
 
-/// Runs the first two blocks of the changelog. A function stands in for kubectl.
+/// Runs the steps of the changelog that need no Secret. A function stands in for kubectl.
 fn follow_changelog(declaring: &DeclaringCluster<'_>) -> Result<()> {
     let changelog = fs::read_to_string(repository().join("CHANGELOG.md"))?;
     let blocks = code_blocks(&changelog);
@@ -112,14 +112,20 @@ fn follow_changelog(declaring: &DeclaringCluster<'_>) -> Result<()> {
         declaring.tools(&format!("{kubectl}\n{}", blocks.get(index).context("the changelog lacks a block")?.code))
     };
 
-    run(0)?;
-    let waiting = run(1)?;
+    run(1)?;
+    let waiting = run(2)?;
     declaring.context.verify_observed("no node is protected yet", waiting.matches("wait").count() == 3, waiting)?;
     write_until_snapshots(&declaring.cluster)?;
-    let output = run(1)?;
-    let counts = Vec::from_iter(output.split_whitespace().filter_map(|word| word.parse::<u32>().ok()));
-    let shows_damage = matches!(counts[..], [first, second, damaged] if first == second && damaged < first);
-    declaring.context.verify_observed("the check shows the damaged node", shows_damage, output)
+    let output = run(2)?;
+    declaring.context.verify_observed("all nodes are protected", output.matches("protected").count() == 3, output)?;
+
+    let lists = run(3)?;
+    let lacks_users = |pod: &str| lists.lines().any(|line| line.starts_with(pod) && !line.contains(TOOL.0));
+    declaring.context.verify_observed(
+        "the check shows the damage",
+        lacks_users(DAMAGED) && !lacks_users("demo-0"),
+        &lists,
+    )
 }
 
 fn expect_logins(declaring: &DeclaringCluster<'_>, logins: &[(&str, &str)]) -> Result<()> {

@@ -89,13 +89,16 @@ fn remove_logins_set_by_hand(declaring: &mut DeclaringCluster<'_>) -> Result<()>
 
 fn remove_most_users(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.change_secret(&[("x", "x1"), ("y", "y1"), ("z", "z1")], 3)?;
-    let differences = declaring.change_secret(&[("x", ""), ("y", "")], 0)?;
+    let others = [("p", "p1"), ("q", "q1"), ("r", "r1")];
+    declaring.change_secret(&[&others[..], &[("x", ""), ("y", "")]].concat(), 3)?;
+    let differences = declaring.change_secret(&[&others[..], &[("x", "")]].concat(), 3)?;
     let held_back = declaring.expect_difference(&differences, "the deletion of 3 principals (x, y, z) is held back")?;
     declaring.verify_logins(&[("x", "x1", true), ("y", "y1", true), ("z", "z1", true)])?;
 
     let confirmation = held_back.split(' ').find(|word| word.starts_with("kraftlet-")).context("no key is printed")?;
-    declaring.change_secret(&[("x", ""), ("y", ""), (confirmation, "")], 0)?;
-    declaring.verify_logins(&[("x", "x1", false), ("y", "y1", false), ("z", "z1", false)])
+    declaring.change_secret(&[&others[..], &[(confirmation, "")]].concat(), 3)?;
+    declaring.verify_logins(&[("x", "x1", false), ("y", "y1", false), ("z", "z1", false), ("p", "p1", true)])?;
+    declaring.change_secret(&others[..1], 1).map(drop)
 }
 
 fn messages(declaring: &DeclaringCluster<'_>) -> Result<String> {

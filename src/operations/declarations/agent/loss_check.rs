@@ -23,6 +23,8 @@ use crate::reload::ListenerPurpose;
 pub(super) struct LossCheck<'a> {
     context: &'a SidecarContext,
     pub due_at: Instant,
+    /// The result of the last check.
+    pub lost: ScramLogins,
 }
 
 struct LoginComparison {
@@ -43,7 +45,7 @@ const PAUSE_PER_READ: u32 = 500;
 
 impl<'a> LossCheck<'a> {
     pub(super) fn new(context: &'a SidecarContext) -> Self {
-        Self { context, due_at: Instant::now() }
+        Self { context, due_at: Instant::now(), lost: ScramLogins::new() }
     }
 
     /// `connection` is to this node's broker, or on a dedicated controller to any broker that serves.
@@ -57,6 +59,7 @@ impl<'a> LossCheck<'a> {
         }
         self.report(&lost);
         set_random(connection, &plan_repair(&expected, &lost)).await?;
+        self.lost = lost;
 
         // These come last, because the writer takes them as a sign that its node has all records.
         let missing = missing_permanent_logins(&connection.scram_logins().await?);

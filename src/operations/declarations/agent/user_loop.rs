@@ -155,7 +155,9 @@ impl UserRounds<'_> {
 
         self.rounds.vote().await?;
         // Another agent may have written during the vote.
-        let logins = with_stale_logins(connection.scram_logins().await?);
+        let mut logins = with_stale_logins(connection.scram_logins().await?);
+        // Other nodes may still accept a login that this one has lost.
+        logins.extend(self.loss_check.lost.extract_if(.., |(user, _), _| mounted.empty_keys.contains(user)));
         let planner = UserPlanner { settings, mounted, key, logins: &logins, seen: &self.seen };
         let matching = matching_logins(self.rounds.context, &planner).await?;
         let plan = planner.plan(|login, _| matching.contains(login));
