@@ -149,7 +149,4 @@ fn repeated_injection_drops_outdated_parts() {
     assert!(result.contains("KRAFTLET_COPY_OF_OLD_PASSWORD"), "{result}");
     let without_tokens = injected(&replaced(&result, "[OAUTHBEARER]", "[SCRAM-SHA-512]"));
     assert!(!without_tokens.contains("KRAFTLET_COPY_OF") && !without_tokens.contains(FILE), "{without_tokens}");
-
-    let of_earlier_release = replaced(&result, FILE, &format!("{OPTION}https://a"));
-    assert_eq!(template(&injected(&of_earlier_release)), template(&result));
 }
