@@ -53,7 +53,6 @@ struct PodVolume {
     name: String,
     empty_dir: Option<serde::de::IgnoredAny>,
     ephemeral: Option<serde::de::IgnoredAny>,
-    secret: Value,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -138,14 +137,11 @@ impl ClusterPod {
 
     /// The name of the volume with this path of Kafka's container, if that volume is deleted with the pod.
     pub fn temporary_volume(&self, path: &Path) -> Option<&str> {
-        let volume = self.volume_at(path)?;
+        let kafka = self.kafka_details()?;
+        let mounts = kafka.volume_mounts.iter().filter(|mount| path.starts_with(&mount.mount_path));
+        let innermost = mounts.max_by_key(|mount| mount.mount_path.components().count())?;
+        let volume = self.details.volumes.iter().find(|volume| volume.name == innermost.name)?;
         (volume.empty_dir.is_some() || volume.ephemeral.is_some()).then_some(volume.name.as_str())
-    }
-
-    /// The Secret at this path of Kafka's container, if its keys are the names of the files.
-    pub(crate) fn secret_at(&self, path: &Path) -> Option<&str> {
-        let secret = &self.volume_at(path)?.secret;
-        text(secret, "secretName").filter(|name| is_plain(name) && secret.get("items").is_none())
     }
 
     /// The environment of `kraftlet init` in this pod, and the variables whose values the manifest does not have.
@@ -169,12 +165,6 @@ impl ClusterPod {
         ];
         known.extend(facts.map(|(name, value)| (name.to_owned(), value)));
         (known, unknown)
-    }
-
-    fn volume_at(&self, path: &Path) -> Option<&PodVolume> {
-        let mounts = self.kafka_details()?.volume_mounts.iter().filter(|mount| path.starts_with(&mount.mount_path));
-        let innermost = mounts.max_by_key(|mount| mount.mount_path.components().count())?;
-        self.details.volumes.iter().find(|volume| volume.name == innermost.name)
     }
 
     fn kafka_details(&self) -> Option<&ContainerDetails> {

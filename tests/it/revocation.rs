@@ -190,8 +190,8 @@ fn refused_revocation_stores_nothing() {
     assert_eq!(stored_serials(&proxied), [""; 0]);
 }
 
-/// Its nodes have no engine, which a login does not need. `volume` is mounted at `/etc/users`.
-fn cluster_with_logins(mechanisms: &str, more: &str, volume: &Value) -> FakeCluster {
+/// Its nodes have no engine, which a login does not need.
+fn cluster_with_logins(mechanisms: &str, more: &str) -> FakeCluster {
     let proxied = cluster();
     let settings = format!(
         "{SETTINGS}listeners:\n- {{name: CONTROLLER, port: 9093, for: [controllers]}}\n\
@@ -202,8 +202,6 @@ fn cluster_with_logins(mechanisms: &str, more: &str, volume: &Value) -> FakeClus
     for name in ["events-0", "events-1"] {
         set_without_engine(&proxied, name);
         let mut pod = proxied.objects.get(&format!("{PODS}/{name}")).unwrap();
-        pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "users", "mountPath": "/etc/users"}]);
-        pod["spec"]["volumes"] = json!([volume]);
         pod["status"]["conditions"][0]["status"] = json!(if name == "events-0" { "False" } else { "True" });
         proxied.objects.put(&format!("{PODS}/{name}"), pod);
     }
@@ -212,31 +210,23 @@ fn cluster_with_logins(mechanisms: &str, more: &str, volume: &Value) -> FakeClus
 
 #[test]
 fn login_gets_the_steps_that_end_its_access() {
-    let secret = json!({"name": "users", "secret": {"secretName": "kafka-users"}});
     let more = "scramUsersFolder: /etc/users\nclients: {allow: [{principal: \"User:intern\", consume: [orders]}]}";
-    let proxied = cluster_with_logins("SCRAM-SHA-512", more, &secret);
-    let patch = r#" secret kafka-users -p 'stringData: {"intern": ""}'"#;
+    let proxied = cluster_with_logins("SCRAM-SHA-512", more);
+    let empty = "Empty its key in the Secret that is mounted at /etc/users";
     let list = " events-1 -c kafka -- /run/kraftlet/kafka acls --list --principal User:'intern'";
     for line in ["revoke --principal User:intern", "revoke --principal intern --dry-run"] {
-        let output = check(&proxied, line, 2, &[patch, "`principal: User:intern` from clients.allow", list]);
+        let output = check(&proxied, line, 2, &[empty, "`principal: User:intern` from clients.allow", list]);
         assert!(!output.contains("CN=") && !output.contains("PLAIN") && !output.contains("superUsers"), "{output}");
     }
     let output = check(&proxied, "revoke --principal User:a@b", 2, &["--user 'a@b' --delete-config SCRAM-SHA-512"]);
-    assert!(!output.contains("kubectl patch") && !output.contains("clients.allow"), "{output}");
+    assert!(!output.contains(empty) && !output.contains("clients.allow"), "{output}");
     check(&proxied, "revoke --principal User:CN=intern", 2, &["no node can refuse a certificate"]);
 }
 
 #[test]
 fn steps_for_a_login_follow_the_settings() {
     let line = "revoke --principal User:intern";
-    let renamed = json!({"secretName": "kafka-users", "items": [{"key": "other", "path": "intern"}]});
-    for volume in [json!({"name": "users", "projected": {}}), json!({"name": "users", "secret": renamed})] {
-        let proxied = cluster_with_logins("SCRAM-SHA-512", "scramUsersFolder: /etc/users", &volume);
-        assert!(!check(&proxied, line, 2, &["the Secret that is mounted at /etc/users"]).contains("kubectl patch"));
-    }
-
-    let proxied =
-        cluster_with_logins("SCRAM-SHA-256, SCRAM-SHA-512, PLAIN", "superUsers: [\"User:intern\"]", &json!({}));
+    let proxied = cluster_with_logins("SCRAM-SHA-256, SCRAM-SHA-512, PLAIN", "superUsers: [\"User:intern\"]");
     check(&proxied, line, 2, &["--delete-config SCRAM-SHA-256", "--delete-config SCRAM-SHA-512", "JAAS", "superUsers"]);
 }
 

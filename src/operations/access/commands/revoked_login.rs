@@ -3,7 +3,6 @@
 //! This file does I/O.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use crate::base::Reason;
 use crate::cluster::TOOL_SCRIPT_FILE;
@@ -38,9 +37,6 @@ pub(super) async fn refusal(session: &ClusterSession, name: &str) -> Option<Comm
     if let Some(template) = cluster.templates.scram_users_folder.as_ref().filter(|_| can_be_key) {
         let folder = cluster.render(template, &node).ok()?;
         steps.push(format!("   Empty its key in the Secret that is mounted at {folder}, or in that Secret's source."));
-        if let Some(secret) = pod.secret_at(Path::new(&folder)) {
-            steps.push(format!(r#"   kubectl patch{flags} secret {secret} -p 'stringData: {{"{name}": ""}}'"#));
-        }
     } else {
         let scram = mechanisms.iter().filter(|one| one.is_scram());
         steps.extend(scram.map(|one| format!("{tool} configs --alter --user {user} --delete-config {one}")));
