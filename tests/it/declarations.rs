@@ -101,8 +101,10 @@ fn deletions(existing: &[&str], files: &[(&str, &str)]) -> (Vec<String>, Option<
         &FollowedUsers { folder: None, mechanisms: [mechanism].into(), of_nodes: ["node".to_owned()].into() };
     let mounted = &MountedUsers::new(&Vec::from_iter(files.iter().map(|(key, text)| (*key, text.as_bytes())))).unwrap();
     let users = existing.iter().chain(&["node", "kraftlet:v1:keep"]);
-    let logins = &users.map(|user| (((*user).to_owned(), mechanism), 4096)).collect();
     let key = &RecordKey::new(&("kraftlet:v1:key:1".to_owned(), mechanism), b"key");
+    // Without any record, the first plan would only write records.
+    let record = (key.record(&("former".to_owned(), mechanism), "any"), OWN_ITERATIONS);
+    let logins = &users.map(|user| (((*user).to_owned(), mechanism), 4096)).chain([record]).collect();
 
     let plan = UserPlanner { settings, mounted, key, logins, seen: &BTreeMap::new() }.plan(|_, _| false);
     let deleted = plan.changes.into_iter().flat_map(|change| change.deletions).map(|(user, _)| user);

@@ -71,7 +71,8 @@ fn field_of_login<'a>(keys: impl Iterator<Item = &'a String> + Clone) -> Option<
         let ends = ["username", "user_name", "user-name", "password", "passwords"];
         ends.iter().any(|end| name.ends_with(end)) && !name.ends_with("-password")
     };
-    keys.into_iter().find(|key| is_field(&key.to_lowercase()))
+    // `username` is a clearer example than `password`, and sorts after it.
+    keys.filter(|key| is_field(&key.to_lowercase())).max()
 }
 
 fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
