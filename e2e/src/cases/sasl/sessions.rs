@@ -85,11 +85,10 @@ while True:
     print("progress", records, min(of_producer.count, of_consumer.count), flush=True)
 "#;
 
-/// The node, with the Secret `kafka-users` mounted at its folder of users.
-struct PodWithSecret {
+/// The node as a pod.
+struct SinglePod {
     address: String,
     kafka_log: PathBuf,
-    users: PathBuf,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -102,7 +101,7 @@ pub(super) fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
     let cluster = start_cluster(context, release)?;
     let node = cluster.node(POD)?;
     let users = cluster.folder.join("users");
-    let pod = PodWithSecret { address: node.host()?, kafka_log: node.kafka.log.clone(), users: users.clone() };
+    let pod = SinglePod { address: node.host()?, kafka_log: node.kafka.log.clone() };
     let api = ApiStandIn::with_pods(&cluster, Arc::new(pod))?;
 
     let session_ms = SaslConnection::open(node, LOGIN_PORT)?.scram_session_ms("shop", PASSWORD)?;
@@ -237,8 +236,8 @@ fn check_doctor(context: &CaseContext<'_>, cluster: &TestCluster, api: &ApiStand
 
 fn check_revoke(context: &CaseContext<'_>, cluster: &TestCluster, api: &ApiStandIn) -> Result<()> {
     let steps = api.plugin("revoke --principal User:intern")?.output();
-    let names_secret = steps.contains(r#"secret kafka-users -p 'stringData: {"intern": ""}'"#);
-    context.verify_observed("revoke names the Secret and the key", names_secret, &steps)?;
+    let names_secret = steps.contains(&format!("the Secret that is mounted at {}/users", cluster.folder.display()));
+    context.verify_observed("revoke names the folder of the Secret", names_secret, &steps)?;
     let acls = run_tools(context, cluster, &tool_commands(&steps))?;
     context.verify_observed("its command lists the user's ACLs", acls.contains("name=intern"), &acls)?;
 
@@ -258,17 +257,14 @@ fn tool_commands(steps: &str) -> String {
     Vec::from_iter(commands.map(|(_, command)| command)).join("\n")
 }
 
-impl PodSource for PodWithSecret {
+impl PodSource for SinglePod {
     fn pods(&self) -> Vec<Value> {
         let status = json!({
             "phase": "Running", "podIP": self.address, "conditions": [{"type": "Ready", "status": "True"}],
             "initContainerStatuses": [{"name": "kraftlet", "state": {"running": {}}}],
             "containerStatuses": [{"name": "kafka", "state": {"running": {}}}],
         });
-        let mut pod = pod_object(POD, &status);
-        pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "users", "mountPath": self.users}]);
-        pod["spec"]["volumes"] = json!([{"name": "users", "secret": {"secretName": "kafka-users"}}]);
-        vec![pod]
+        vec![pod_object(POD, &status)]
     }
 
     fn connect(&self, _: &str, port: u16) -> Result<TcpStream> {
