@@ -55,6 +55,14 @@ impl ClusterEndpoints {
         }
     }
 
+    /// The present endpoint of each broker, also of this one.
+    pub(crate) fn brokers(context: &SidecarContext) -> BTreeMap<NodeId, Endpoint> {
+        let mut endpoints = Self::default();
+        endpoints.refresh(context);
+        let own = endpoints.own_broker.map(|endpoint| (context.channels.node_id, endpoint));
+        endpoints.other_brokers.into_iter().chain(own).collect()
+    }
+
     /// One endpoint of each node: that of its controller if it has one. `own_id` is the id of this node.
     pub(crate) fn by_node(self, own_id: NodeId) -> BTreeMap<NodeId, Endpoint> {
         let own_broker = self.own_broker.map(|endpoint| (own_id, endpoint));

@@ -18,7 +18,7 @@ use crate::agent_api::AgentTarget;
 use crate::base::Reason;
 use crate::certificates::{CertificateBundle, RenewalError};
 use crate::cluster::{
-    ClientAuth, ClientRights, ClusterNode, DeclaredTopics, FollowedUsers, ReloadSetting, ScaleDownPolicy,
+    Approval, ClientAuth, ClientRights, ClusterNode, DeclaredTopics, FollowedUsers, ReloadSetting, ScaleDownPolicy,
     ScaleDownRequest, WantedProperties,
 };
 use crate::health::Watchdog;
@@ -67,6 +67,8 @@ pub(crate) struct NodeState {
     pub scale_down_policy: watch::Sender<ScaleDownPolicy>,
     /// From the settings loop for the rights loop. `None` if the settings are refused, or have no authorizer.
     pub rights: watch::Sender<Option<Arc<ClientRights>>>,
+    /// From the settings loop, for the loops that hold changes back. Empty if the settings are refused.
+    pub approvals: watch::Sender<Arc<[Approval]>>,
     /// These two are from the settings loop, for the loops that apply them. `None` if the settings are refused.
     pub topics: watch::Sender<Option<Arc<DeclaredTopics>>>,
     pub followed_users: watch::Sender<Option<FollowedUsers>>,
@@ -107,6 +109,7 @@ impl NodeState {
             scale_down: watch::Sender::default(),
             scale_down_policy: watch::Sender::default(),
             rights: watch::Sender::default(),
+            approvals: watch::Sender::default(),
             topics: watch::Sender::default(),
             followed_users: watch::Sender::default(),
             properties: watch::Sender::default(),

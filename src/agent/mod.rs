@@ -19,7 +19,7 @@ pub(crate) use certificate_stores::{AttachedStores, CertificateProfile, Certific
 pub(crate) use cluster_endpoints::ClusterEndpoints;
 pub(crate) use condition_log::ConditionLog;
 pub(crate) use context::{LastVerification, NodeState, SidecarContext, agent_tls_client, peer_agent};
-pub(crate) use node_configs::{config_tool, read_configs};
+pub(crate) use node_configs::{config_tool, read_broker_configs, read_configs};
 pub(crate) use order_progress::{CertificateOrder, OrderProgress, RebalanceOrder};
 pub(crate) use peer_snapshots::peer_snapshots;
 pub(crate) use snapshot_publisher::SnapshotPublisher;

@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::agent::cluster_endpoints::ClusterEndpoints;
 use crate::agent::context::SidecarContext;
 use crate::cluster::{ConfigTool, TOOL_SCRIPT_FILE, host_port};
 use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, NodeConfig, NodeId};
+use crate::program::run_concurrently;
 
 /// For each listener. Kafka responds from memory.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+const MAX_CONCURRENT_BROKERS: usize = 8;
 
 /// `kafka-configs.sh` in this pod. The options that an attached agent does not know are in capitals.
 pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
@@ -26,6 +30,23 @@ pub(crate) fn config_tool(context: &SidecarContext) -> ConfigTool {
         format!("{tool} --bootstrap-controller {}", host_port(&host, listener.port))
     });
     ConfigTool { to_brokers, to_own_node }
+}
+
+/// What `select` takes from all configs of each of these brokers, in their order. `None` for one that does not respond.
+pub(crate) async fn read_broker_configs<T: Send + 'static>(
+    context: &SidecarContext,
+    node_ids: &[NodeId],
+    select: fn(&[NodeConfig]) -> T,
+) -> Vec<Option<T>> {
+    if node_ids.is_empty() {
+        return Vec::new();
+    }
+    let mut endpoints = ClusterEndpoints::brokers(context);
+    let queries = node_ids.iter().copied().map(|node_id| {
+        let endpoint = endpoints.remove(&node_id);
+        async move { Some(select(&read_configs(&endpoint?, node_id, &[]).await.ok()?)) }
+    });
+    run_concurrently(MAX_CONCURRENT_BROKERS, queries).await
 }
 
 /// Without `keys`, all are read.

@@ -1,166 +1,162 @@
-//! What a broker would keep, and rule 2: no broker keeps less than before, unless a new or changed line says so.
+//! The retention that a broker has stored, and the part of its properties that would shorten it.
 //!
-//! The webhook compares a pool before and after a change, and a new pool with those that run. `init` compares with the
-//! note of the last start.
+//! Brokers are compared key by key, because a topic inherits single keys.
 
-use crate::cluster::dynamic_configs::{in_smallest_unit, smallest_unit_key};
-use crate::cluster::model::Cluster;
-use crate::cluster::pool::Pool;
-use crate::cluster::property_check::UNKNOWN_VALUE;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::approvals::HeldChange;
+use crate::cluster::dynamic_configs::in_smallest_unit;
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
-use crate::cluster::retention::{CLEANUP_POLICY, RETENTION_DEFAULTS, RETENTION_TIME, keeps_less};
+use crate::cluster::retention::{
+    MIN_COMPACTION_LAG, OFFSETS_RETENTION, RETENTION_DEFAULTS, RETENTION_TIME, Retention, is_shorter, shortened_keys,
+};
 use crate::cluster::server_properties::ServerProperties;
 
-/// One limit of a broker, or its cleanup policy.
-#[derive(Debug, Clone, Copy)]
-pub struct Retention<'a> {
-    /// That of the smallest unit.
-    pub key: &'static str,
-    pub default: &'static str,
-    /// The line that sets it.
-    pub line: Option<&'a PropertyLine>,
-    properties: &'a ServerProperties,
+/// The retention below which a broker goes only with an approval.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredRetention {
+    pub values: Retention,
+    /// What Kafka has read for the values that refer to a config provider.
+    pub resolved: Retention,
+    pub basis: RetentionBasis,
 }
 
-/// A retention by which a broker would delete records that it has kept so far.
-#[derive(Debug, Clone, Copy)]
-pub struct RetentionFall<'a> {
-    pub before: Retention<'a>,
-    pub now: Retention<'a>,
-    /// Whether a new or changed line says so.
-    pub is_named: bool,
+/// What a stored retention is known from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RetentionBasis {
+    #[default]
+    Known,
+    /// The broker may be in a new pool, and has not been compared with the other pools yet.
+    NewBroker,
+    /// The note is damaged, and no broker of the pool has responded. The values set no limit.
+    Lost,
 }
 
-/// What has led to a fall. The ways out depend on it.
-#[derive(Debug, Clone, Copy)]
-pub enum FallOccasion<'a> {
-    Change,
-    /// With the name of the running pool.
-    NewPool(&'a str),
-    Start,
+const MAX_COMPACTION_LAG: &str = "log.cleaner.max.compaction.lag.ms";
+
+/// A hundred years stand for no limit where Kafka takes no -1. The largest number would overflow the time of a deletion.
+const WITHOUT_LIMITS: [(&str, &str); 5] = [
+    ("log.cleaner.delete.retention.ms", "3153600000000"),
+    (MIN_COMPACTION_LAG, "3153600000000"),
+    ("log.retention.bytes", "-1"),
+    (RETENTION_TIME, "-1"),
+    (OFFSETS_RETENTION, "52560000"),
+];
+
+/// The retention of a broker that starts with these properties.
+pub fn broker_retention(properties: &ServerProperties) -> Retention {
+    let value = |key: &str| properties.line_in_use(key).map(|line| in_smallest_unit(&line.key, &line.value));
+    RETENTION_DEFAULTS.map(|(key, default)| (key.to_owned(), value(key).unwrap_or_else(|| default.to_owned()))).into()
 }
 
-pub fn retentions(properties: &ServerProperties) -> [Retention<'_>; RETENTION_DEFAULTS.len()] {
-    RETENTION_DEFAULTS.map(|(key, default)| Retention { key, default, line: properties.line_in_use(key), properties })
-}
-
-pub fn retention_falls<'a>(before: &'a ServerProperties, now: &'a ServerProperties) -> Vec<RetentionFall<'a>> {
-    let pairs = retentions(before).into_iter().zip(retentions(now));
-    pairs.filter_map(|(before, now)| now.fall_from(before)).collect()
-}
-
-impl<'a> Retention<'a> {
-    /// In the smallest unit.
-    pub fn value(self) -> String {
-        self.line.map_or(self.default.to_owned(), |line| in_smallest_unit(&line.key, &line.value))
-    }
-
-    /// The line that sets it and those that it hides, with increasing precedence for each key.
-    pub fn lines(self) -> impl Iterator<Item = &'a PropertyLine> {
-        self.properties.replaced.iter().chain(&self.properties.lines).filter(move |line| self.has_key_of(line))
-    }
-
-    pub fn lines_of_other_roles(self) -> impl Iterator<Item = &'a PropertyLine> {
-        self.properties.of_other_roles.iter().filter(move |line| self.has_key_of(line))
-    }
-
-    pub fn keeps_less_than(self, other: Self) -> bool {
-        keeps_less(self.key, &self.value(), &other.value())
-    }
-
-    pub fn fall_from(self, before: Self) -> Option<RetentionFall<'a>> {
-        let is_named = self.properties.uses_new_line(self.key, before.properties);
-        let is_fall = self.keeps_less_than(before) || (!is_named && self.may_keep_less_than(before));
-        is_fall.then_some(RetentionFall { before, now: self, is_named })
-    }
-
-    /// Only Kafka can resolve the reference to a config provider, so it may have any value.
-    fn may_keep_less_than(self, other: Self) -> bool {
-        let [least, most] = if self.key == CLEANUP_POLICY { ["compact,delete", ""] } else { ["0", "-1"] };
-        let or_if_reference = |value: String, bound: &str| {
-            if value.contains("${") && value != UNKNOWN_VALUE { bound.to_owned() } else { value }
+/// The lines of `server.properties`, with the old values of a `held` change.
+pub fn with_held_retention(lines: &[PropertyLine], held: Option<&HeldChange>) -> Vec<PropertyLine> {
+    let mut lines = lines.to_vec();
+    for (key, value) in held.iter().flat_map(|change| &change.from) {
+        // Kafka does not start with a maximum below the minimum (`LogConfig.validateValues`).
+        let is_in_conflict = |line: &PropertyLine| {
+            key == MIN_COMPACTION_LAG && line.key == MAX_COMPACTION_LAG && is_shorter(key, &line.value, value)
         };
-        self.value() != other.value()
-            && keeps_less(self.key, &or_if_reference(self.value(), least), &or_if_reference(other.value(), most))
+        lines.retain(|line| line.key != *key && !is_in_conflict(line));
+        lines.push(PropertyLine::new(key, value, PropertyOrigin::Derived));
+    }
+    lines.sort_by(|one, other| one.key.cmp(&other.key));
+    lines
+}
+
+/// The first part of a message about the held change of a broker.
+pub fn describe_held_retention(change: &HeldChange) -> String {
+    format!(
+        "the change of {} deletes records, so this broker keeps its longer retention. To cancel the change, restore the \
+         old value",
+        change.describe()
+    )
+}
+
+impl StoredRetention {
+    pub fn new(values: Retention) -> Self {
+        Self { values, resolved: Retention::new(), basis: RetentionBasis::Known }
     }
 
-    fn has_key_of(self, line: &PropertyLine) -> bool {
-        smallest_unit_key(&line.key) == self.key
+    /// It deletes nothing, whatever the cleanup policy.
+    pub fn lost(mut wanted: Retention) -> Self {
+        wanted.extend(WITHOUT_LIMITS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        Self { basis: RetentionBasis::Lost, ..Self::new(wanted) }
     }
 
-    pub(crate) fn quoted(self) -> String {
-        self.line.map_or_else(|| format!("Kafka's default `{}: {}`", self.key, self.default), PropertyLine::quoted)
+    /// The part of `wanted` that needs an approval for the pool with this name.
+    pub fn held_change(&self, pool: &str, wanted: &Retention) -> Option<HeldChange> {
+        let mut from = self.values.clone();
+        let changed = self.resolved.iter().filter(|(key, _)| self.values.get(*key) != wanted.get(*key));
+        from.extend(changed.map(|(key, value)| (key.clone(), value.clone())));
+        HeldChange::of_retention(format!("pool/{pool}"), &from, wanted, &shortened_keys(&from, wanted))
+    }
+
+    pub fn set(&mut self, key: &str, value: &str) {
+        if self.values.insert(key.to_owned(), value.to_owned()).as_deref() != Some(value) {
+            self.resolved.remove(key);
+        }
+    }
+
+    /// Takes a value that is known to be longer. It never shortens the retention, so it needs no approval.
+    pub fn extend_to(&mut self, key: &str, value: &str) {
+        if self.resolved.get(key).or(self.values.get(key)).is_some_and(|own| is_shorter(key, own, value)) {
+            self.set(key, value);
+        }
     }
 }
 
-impl RetentionFall<'_> {
-    /// The problem in one sentence, and a way to keep the records and one to delete them.
-    pub fn refusal(&self, cluster: &Cluster, pool: &Pool, occasion: FallOccasion<'_>) -> String {
-        let name = &pool.stateful_set;
-        let old = self.before.quoted();
-        let new = self.now.quoted();
-        let loss = match occasion {
-            FallOccasion::Change => format!("the brokers of {name} would lose {old}, and"),
-            FallOccasion::NewPool(other) => format!("{other} runs with {old}, but the new pool {name} would"),
-            FallOccasion::Start => format!("this broker has run with {old}, which is gone, and would"),
-        };
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-        let woken = self.now.line.filter(|line| self.before.properties.of_other_roles.contains(line));
-        let ways_out = match (woken, self.before.line) {
-            (Some(line), _) => format!(
-                ", which was for other nodes so far. To keep the records, remove {new} from {}. To delete them, add it \
-                 again afterwards",
-                place(&line.origin, pool)
-            ),
-            (None, Some(lost)) => {
-                let hidden = self.now.line.map(|line| format!(" ({}), which was hidden", line.origin));
-                format!("{}. {}", hidden.unwrap_or_default(), self.ways_out(lost, cluster, pool, occasion))
-            }
-            (None, None) => String::new(),
-        };
-        format!("{loss} delete records by {new}{ways_out}")
-    }
-
-    /// Both restore the source of the `lost` line, so that they take effect and are new lines.
-    fn ways_out(&self, lost: &PropertyLine, cluster: &Cluster, pool: &Pool, occasion: FallOccasion<'_>) -> String {
-        let is_only_pool = cluster.pools.iter().filter(|pool| pool.roles.is_broker()).count() == 1;
-        let variable = PropertyOrigin::variable_for(&lost.key);
-        let to_keep = match occasion {
-            FallOccasion::Start if is_only_pool && self.now.line.is_none() => &PropertyOrigin::Settings("all"),
-            _ if lost.is_for(pool.roles) => &lost.origin,
-            _ => &variable,
-        };
-
-        // In the settings, a small unit would hide the lines and variables of other pools.
-        let unit: i64 = in_smallest_unit(&lost.key, "1").parse().unwrap_or(1);
-        let has_larger_unit = self.now.key == RETENTION_TIME && lost.key != "log.retention.hours";
-        let hides_others = !is_only_pool && has_larger_unit && matches!(to_keep, PropertyOrigin::Settings(_));
-        let to_delete = if hides_others { &variable } else { to_keep };
-
-        // The webhook judges changed settings with the variables that the pods have.
-        let write = |origin: &PropertyOrigin, value: &str| {
-            let line = PropertyLine::new(&lost.key, value, origin.clone());
-            let is_first = matches!(occasion, FallOccasion::Change) && *origin == variable && *origin != lost.origin;
-            let when = if is_first { ", in a change of its own" } else { "" };
-            match origin {
-                PropertyOrigin::Environment(name) => format!("`{name}={value}` in {}{when}", place(origin, pool)),
-                _ => format!("{} in {}", line.quoted(), place(origin, pool)),
-            }
-        };
-        let value = self.now.value();
-        let shorter = value.parse().map_or(value, |number: i64| (number / unit).to_string());
-        format!(
-            "To keep the records, write {}. To delete them, write {}",
-            write(to_keep, &lost.value),
-            write(to_delete, &shorter)
+    fn properties(text: &str) -> ServerProperties {
+        let pairs = text.split_whitespace().map(|line| line.split_once('=').unwrap());
+        ServerProperties::of_user(
+            pairs.map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Settings("all"))).collect(),
         )
     }
-}
 
-fn place(origin: &PropertyOrigin, pool: &Pool) -> String {
-    match origin {
-        PropertyOrigin::Settings(group) => format!("properties.{group} of the settings"),
-        PropertyOrigin::Environment(_) => format!("the environment of StatefulSet {}", pool.stateful_set),
-        PropertyOrigin::File(_) | PropertyOrigin::Default | PropertyOrigin::Derived => origin.to_string(),
+    fn held(stored: &StoredRetention, wanted: &str) -> String {
+        stored.held_change("a", &broker_retention(&properties(wanted))).map_or_default(|change| change.describe())
+    }
+
+    #[test]
+    fn only_shorter_keys_wait_unless_the_policy_changes() {
+        let stored = StoredRetention::new(broker_retention(&properties("log.retention.bytes=1024")));
+        for (wanted, want) in [
+            ("log.retention.hours=720", ""),
+            ("log.retention.hours=24", "log.retention.ms from 7d to 1d"),
+            ("log.local.retention.ms=1", ""),
+            ("offsets.retention.minutes=60", "offsets.retention.minutes from 7d to 1h"),
+            ("log.retention.hours=${env:HOURS}", "log.retention.ms from 7d to ${env:HOURS}"),
+            (
+                "log.cleanup.policy=compact",
+                "log.cleanup.policy from delete to compact, log.retention.bytes from 1 KiB to unlimited",
+            ),
+        ] {
+            assert_eq!(held(&stored, wanted), want);
+        }
+    }
+
+    #[test]
+    fn changed_reference_is_compared_by_its_real_value() {
+        let mut stored = StoredRetention::new(broker_retention(&properties("log.retention.ms=${env:MS}")));
+        stored.resolved.insert(RETENTION_TIME.to_owned(), "86400000".to_owned());
+        assert_eq!(held(&stored, "log.retention.ms=${env:MS}"), "");
+        assert_eq!(held(&stored, "log.retention.hours=24"), "");
+        assert_eq!(held(&stored, "log.retention.hours=1"), "log.retention.ms from 1d to 1h");
+        assert_eq!(held(&stored, "log.retention.ms=${env:B}"), "log.retention.ms from 1d to ${env:B}");
+    }
+
+    #[test]
+    fn held_minimum_lag_displaces_a_lower_maximum() {
+        let stored = StoredRetention::new(broker_retention(&properties("log.cleaner.min.compaction.lag.ms=100")));
+        for (maximum, want) in [(99, 1), (100, 2)] {
+            let wanted = properties(&format!("{MAX_COMPACTION_LAG}={maximum}"));
+            let change = stored.held_change("a", &broker_retention(&wanted));
+            assert_eq!(with_held_retention(&wanted.lines, change.as_ref()).len(), want);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Rule 1: a line for records takes effect, or is refused. This file finds the lines that do not.
+//! Finds the properties for records that have no effect.
 //!
 //! They are refused when they are added or changed, and in a new cluster. A node that has run with one restarts, and
 //! `doctor` fails. Such a line is never passed on to the nodes that it was meant for, because it could delete records.
@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::{Finding, Reason};
+use crate::cluster::config_values::is_same_value;
 use crate::cluster::derived_properties::replication_lines;
-use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, smallest_unit_key};
-use crate::cluster::kafka_rules::{MAX_LINES_OUTSIDE_POD, misspelling_for_records};
+use crate::cluster::dynamic_configs::{in_smallest_unit, smallest_unit_key};
+use crate::cluster::kafka_rules::misspelling_for_records;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::{Pool, ProcessRoles};
 use crate::cluster::property_line::{PropertyLine, PropertyOrigin};
@@ -25,6 +26,14 @@ pub struct DeadLine {
     pub line: PropertyLine,
     /// The line, the cause, and where the line belongs.
     pub message: String,
+}
+
+/// The variables that the webhook knows while it reviews one object of a change.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SeenVariables<'a> {
+    pub stored: &'a PodLines,
+    /// The part that no later object of the same change can replace.
+    pub lasting: &'a PodLines,
 }
 
 /// Those of the settings and of each pool.
@@ -46,7 +55,8 @@ pub(crate) fn new_cluster_dead_lines(own: &[PropertyLine], cluster: &Cluster, po
 
     let others = settings.iter().chain(pod_lines.values().flatten()).filter(is_for_records);
     let others = others.filter(|line| !of_settings.iter().any(|dead| dead.line == **line));
-    refusals(own.iter().filter(|line| !has_default(line)).chain(others), cluster, pod_lines)
+    let dead = find_among(own.iter().filter(|line| !has_default(line)).chain(others), cluster, pod_lines);
+    dead.into_iter().map(|dead| Finding::refusal(Reason::PropertiesUnused, dead.message)).collect()
 }
 
 /// All, as far as one node can tell from its `properties`.
@@ -56,38 +66,42 @@ pub fn dead_lines_of_node(cluster: &Cluster, pool: &Pool, properties: &ServerPro
     dead_lines(cluster, &PodLines::from([(pool.stateful_set.clone(), own.cloned().collect())]))
 }
 
-/// A refusal for each dead line that `now` has and `before` has not. A cluster that runs with one can make other changes.
+/// A refusal for each property without effect that `now` has and `before` has not, so a cluster that runs with one can make
+/// other changes. It is a warning if the rest of the change may give the property its effect.
 pub(crate) fn added_dead_lines(
-    [before, now]: [&[PropertyLine]; 2],
+    before: &[PropertyLine],
+    now: &[PropertyLine],
     cluster: &Cluster,
-    pod_lines: &PodLines,
+    variables: SeenVariables<'_>,
 ) -> Vec<Finding> {
     let known = BTreeSet::from_iter(before.iter().map(identity));
-    refusals(now.iter().filter(|line| !known.contains(&identity(line))), cluster, pod_lines)
+    let dead = find_among(now.iter().filter(|line| !known.contains(&identity(line))), cluster, variables.stored);
+    let lasting = find_among(dead.iter().map(|dead| &dead.line), cluster, variables.lasting);
+    let lasting = BTreeSet::from_iter(lasting.iter().map(|dead| identity(&dead.line)));
+
+    let finding = |dead: &DeadLine| {
+        if lasting.contains(&identity(&dead.line)) {
+            Finding::refusal(Reason::PropertiesUnused, dead.message.clone())
+        } else {
+            Finding::warning(Reason::PropertiesUnused, format!("unless the variables change too, {}", dead.message))
+        }
+    };
+    dead.iter().map(finding).collect()
 }
 
-/// All namespaces share the time of the webhook, so it refuses more lines than it searches.
-fn refusals<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<Finding> {
-    let refusal = |message| Finding::refusal(Reason::PropertiesUnused, message);
-    let mut known = BTreeSet::new();
-    let lines = Vec::from_iter(lines.filter(|line| known.insert(identity(line))));
-
-    if lines.len() > MAX_LINES_OUTSIDE_POD {
-        return vec![refusal(format!(
-            "{} properties are new or changed, so the webhook has checked none for its effect; want at most \
-             {MAX_LINES_OUTSIDE_POD} in one change, or run `kraftlet inject --check` on the manifests before you override this",
-            lines.len()
-        ))];
-    }
-    find_among(lines.into_iter(), cluster, pods).into_iter().map(|dead| refusal(dead.message)).collect()
-}
-
+/// Each line is compared only with the few that decide the fate of records, so the time grows linearly.
 fn find_among<'a>(lines: impl Iterator<Item = &'a PropertyLine>, cluster: &Cluster, pods: &PodLines) -> Vec<DeadLine> {
+    let for_records = |lines: &[PropertyLine]| {
+        Vec::from_iter(lines.iter().filter(|line| decides_fate_of_records(&line.key)).cloned())
+    };
+    let settings = for_records(&cluster.properties.all_lines());
+    let pods = PodLines::from_iter(pods.iter().map(|(pool, lines)| (pool.clone(), for_records(lines))));
+
     let mut known = BTreeSet::new();
     let mut dead = Vec::new();
     for line in lines.filter(|line| known.insert(identity(line))) {
         let message = if decides_fate_of_records(&line.key) {
-            cause(line, &nodes_that_need(line, cluster, pods), cluster)
+            cause(line, &nodes_that_need(line, cluster, &settings, &pods), cluster)
                 .map(|cause| format!("{} ({}) {cause}", line.quoted(), line.origin))
         } else {
             misspelling_for_records(line, cluster.kafka_version)
@@ -150,9 +164,13 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
 }
 
 /// The roles and the properties for records of each kind of node that needs the key of this line.
-fn nodes_that_need(line: &PropertyLine, cluster: &Cluster, pods: &PodLines) -> Vec<(ProcessRoles, ServerProperties)> {
+fn nodes_that_need(
+    line: &PropertyLine,
+    cluster: &Cluster,
+    settings: &[PropertyLine],
+    pods: &PodLines,
+) -> Vec<(ProcessRoles, ServerProperties)> {
     let has_key = |other: &&PropertyLine| smallest_unit_key(&other.key) == smallest_unit_key(&line.key);
-    let settings = cluster.properties.all_lines();
 
     // A pool whose lines are unknown may have the same file or variable. Pools often share those for the minimum.
     let mut assumed = Vec::new();
@@ -168,7 +186,7 @@ fn nodes_that_need(line: &PropertyLine, cluster: &Cluster, pods: &PodLines) -> V
         let own = pods.get(&pool.stateful_set);
         if own.is_some() || unknown.insert(pool.roles) {
             let defaults = replication_lines(cluster, pool.roles);
-            let lines = defaults.iter().chain(&settings).chain(own.unwrap_or(&assumed)).filter(has_key);
+            let lines = defaults.iter().chain(settings).chain(own.unwrap_or(&assumed)).filter(has_key);
             nodes.push((pool.roles, ServerProperties::of_roles(lines.cloned().collect(), pool.roles)));
         }
     }

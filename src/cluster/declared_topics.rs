@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::quoted;
-use crate::cluster::retention::keeps_less;
+use crate::cluster::retention::readable_value;
 use crate::cluster::schema_check::nearest_name;
 use crate::kafka;
 use crate::kafka::KafkaVersion;
@@ -46,9 +46,6 @@ pub struct DeclaredTopic {
     pub defect: Option<String>,
 }
 
-/// Without it, Kafka deletes the segments in tiered storage.
-pub const REMOTE_STORAGE: &str = "remote.storage.enable";
-
 /// `Topic.MAX_NAME_LENGTH`.
 const MAX_NAME_BYTES: usize = 249;
 
@@ -81,13 +78,20 @@ impl DeclaredTopics {
     }
 }
 
-/// [`keeps_less`] for the key of a topic.
-pub fn topic_keeps_less(key: &str, value: &str, other: &str) -> bool {
-    if key == REMOTE_STORAGE {
-        let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");
-        return is_true(other) && !is_true(value);
+impl TopicSettings {
+    /// A message if `retention.ms` is whole days in seconds, and no whole minutes in milliseconds.
+    pub fn retention_in_seconds(&self) -> Option<String> {
+        let text = self.config.get("retention.ms")?;
+        let value: u64 = text.trim().parse().ok()?;
+        let meant = value.checked_mul(1000)?.to_string();
+        (value.is_multiple_of(86_400) && !value.is_multiple_of(60_000)).then(|| {
+            format!(
+                "retention.ms is {value}, which is only {} and looks like seconds: write {meant} for {}, or round it to whole minutes",
+                readable_value("retention.ms", text),
+                readable_value("retention.ms", &meant)
+            )
+        })
     }
-    kafka::broker_key_of(key).is_some_and(|broker_key| keeps_less(broker_key, value, other))
 }
 
 fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {

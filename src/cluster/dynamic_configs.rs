@@ -8,9 +8,10 @@ use std::fmt::Display;
 
 use crate::base::reporting::{BoundedText, ShellQuoted};
 use crate::base::{Finding, Reason, Severity};
+use crate::cluster::config_values::is_same_value;
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{RETENTION_TIME, is_retention, keeps_less};
+use crate::cluster::retention::{RETENTION_TIME, is_retention, is_shorter};
 use crate::kafka::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, NodeConfig, NodeId, ScramLogin};
 
 /// What a node reports, and the lines that it should use.
@@ -239,21 +240,6 @@ pub fn in_smallest_unit(key: &str, value: &str) -> String {
     value.parse().map_or_else(|_| value.to_owned(), |number: i64| number.saturating_mul(factor).max(-1).to_string())
 }
 
-/// Whether Kafka reads both texts as the same number, boolean or list (`ConfigDef.parseType`).
-pub fn is_same_value(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(str::trim);
-    if let (Ok(one), Ok(other)) = (one.parse::<i64>(), other.parse::<i64>()) {
-        return one == other;
-    }
-    if let (Ok(one), Ok(other)) = (one.parse::<f64>(), other.parse::<f64>()) {
-        return one.total_cmp(&other).is_eq();
-    }
-    if one.to_lowercase().parse::<bool>().is_ok() {
-        return one.eq_ignore_ascii_case(other);
-    }
-    one.split(',').map(str::trim).eq(other.split(',').map(str::trim))
-}
-
 fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
     let (Some(value), Some(wanted)) = (&dynamic.value, &line.value) else { return false };
     is_same_value(&in_smallest_unit(&dynamic.key, value), &in_smallest_unit(&line.key, wanted))
@@ -261,7 +247,7 @@ fn has_same_value(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
 
 fn shortens_retention(dynamic: &ConfigSynonym, line: &ConfigSynonym) -> bool {
     let (Some(value), Some(wanted)) = (&dynamic.value, &line.value) else { return false };
-    keeps_less(&dynamic.key, &in_smallest_unit(&line.key, wanted), value)
+    is_shorter(&dynamic.key, &in_smallest_unit(&line.key, wanted), value)
 }
 
 /// The listener, if this is a key of its keystore or truststore.

@@ -14,9 +14,6 @@ use crate::cluster::{finding, schema_check};
 use crate::kafka;
 use crate::kafka::{ConfigLineEffect, KafkaVersion};
 
-/// Each key that Kafka does not define is compared with all that it does. The webhook does that for so many lines.
-pub(super) const MAX_LINES_OUTSIDE_POD: usize = 256;
-
 /// A message for each rule that the lines violate, with the origin of the line.
 pub(super) fn rule_violations(lines: &[PropertyLine], roles: ProcessRoles, version: KafkaVersion) -> Vec<String> {
     let lines = lines.iter().map(|line| (line.key.as_str(), line)).collect();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::cluster::approvals::HeldChange;
 use crate::cluster::dynamic_configs::{in_smallest_unit, keys_in_all_units};
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
@@ -35,9 +36,10 @@ pub struct WantedValue {
     pub of_file: LiveValue,
     /// Otherwise the agent only withdraws the values that an agent has stored in Kafka.
     pub is_live: bool,
-    /// Whether the value comes from a changed line or from a restart of the pod, and not from a removal. Only then may it
-    /// shorten a retention.
-    pub is_ordered: bool,
+    /// Whether the value comes from an added or changed property. Only then may it replace a value that was set by hand.
+    pub is_changed: bool,
+    /// Whether `line` is the stored retention, because the settings have a shorter one.
+    pub is_held: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,15 +90,14 @@ const NEVER_SET: [&str; 5] = [
 ];
 
 impl WantedProperties {
-    /// What a node wants before it has read the present settings. An agent that has restarted without its pod does not
-    /// know why a line is missing.
-    pub fn at_start(cluster: &Cluster, roles: ProcessRoles, file: &ServerProperties, is_new_pod: bool) -> Self {
+    /// What a node wants before it has read the present settings.
+    pub fn at_start(cluster: &Cluster, roles: ProcessRoles, file: &ServerProperties) -> Self {
         let version = cluster.kafka_version;
         let mut values = BTreeMap::new();
         for key in keys_of_agents(version) {
             let line = LiveValue::of(file.line_in_use(key));
             let is_live = roles.is_broker() && live_keys(version).contains(&key);
-            values.insert(key, WantedValue { of_file: line.clone(), line, is_live, is_ordered: is_new_pod });
+            values.insert(key, WantedValue { of_file: line.clone(), line, is_live, is_changed: false, is_held: false });
         }
         Self {
             version,
@@ -114,15 +115,27 @@ impl WantedProperties {
         for (key, wanted) in &mut self.values {
             let line = LiveValue::of(properties.line_in_use(key));
             if self.has_read_settings && properties.uses_new_line(key, &self.properties) {
-                wanted.is_ordered = true;
+                wanted.is_changed = true;
             } else if line.text() != wanted.line.text() {
-                wanted.is_ordered = false;
+                wanted.is_changed = false;
             }
             wanted.line = line;
         }
         self.properties = properties;
         self.revision = live_revision(present);
         self.has_read_settings = true;
+    }
+
+    /// The same, with the old values of a `held` change.
+    pub fn holding(&self, held: Option<&HeldChange>) -> Self {
+        let mut wanted = self.clone();
+        for (key, old) in held.iter().flat_map(|change| &change.from) {
+            if let Some(value) = wanted.values.get_mut(key.as_str()) {
+                value.line = LiveValue::of(Some(&PropertyLine::new(key, old, PropertyOrigin::Derived)));
+                value.is_held = true;
+            }
+        }
+        wanted
     }
 
     /// Whether Kafka was started with these values.
@@ -138,7 +151,7 @@ impl WantedValue {
 }
 
 impl LiveValue {
-    pub(crate) fn of(line: Option<&PropertyLine>) -> Self {
+    fn of(line: Option<&PropertyLine>) -> Self {
         match line {
             None => Self::Default,
             Some(line) if line.value.contains("${") => Self::Reference(line.value.clone()),

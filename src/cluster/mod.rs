@@ -9,8 +9,11 @@ mod source;
 mod listener_settings;
 mod client_settings;
 mod schema_check;
+mod config_values;
 mod retention;
 mod declared_topics;
+mod approvals;
+mod topic_retention;
 mod settings;
 mod migration;
 mod pool;
@@ -34,10 +37,10 @@ mod dynamic_configs;
 mod record_keys;
 mod server_properties;
 mod followed_users;
+mod broker_retention;
 mod live_properties;
 mod kafka_rules;
 mod property_check;
-mod broker_retention;
 mod value_rules;
 mod plain_handler;
 mod password_references;
@@ -58,30 +61,35 @@ mod pool_size;
 mod change;
 
 pub use accepted_loss::AcceptedLoss;
+pub(crate) use access_rules::is_open_without_acls;
 pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
-pub use broker_retention::{FallOccasion, Retention, retention_falls, retentions};
+pub use approvals::{Approval, Approvals, HeldChange};
+pub use broker_retention::{
+    RetentionBasis, StoredRetention, broker_retention, describe_held_retention, with_held_retention,
+};
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};
 pub use certificate_names::{
     advertised_names, bootstrap_address, certificate_names, external_names, node_specific_name, owns_name,
     service_names,
 };
+pub(crate) use change::access::makes_anonymous_a_super_user;
 pub use change::members::{check_voters, id_refusal};
-pub(crate) use change::pool_lines::{pool_properties, shortened_in_any_pool};
-pub(crate) use change::records::{new_pool_refusals, shorter_retentions};
+pub(crate) use change::records::{pool_retention, shorter_retention};
 pub(crate) use change::rules::changed_staged_key;
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
 pub use change::topics::topic_refusals;
-pub use change::update::{PoolVariables, SettingsUpdate, VariableLines};
+pub use change::update::SettingsUpdate;
 pub use client_policy::ClientPolicy;
 pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
+pub use config_values::is_same_value;
 pub use dead_lines::{DeadLine, PodLines, dead_lines, dead_lines_of_node};
-pub(crate) use dead_lines::{added_dead_lines, new_cluster_dead_lines};
-pub use declared_topics::{DeclaredTopics, REMOTE_STORAGE, TopicSettings, topic_keeps_less};
+pub(crate) use dead_lines::{SeenVariables, added_dead_lines, new_cluster_dead_lines};
+pub use declared_topics::{DeclaredTopics, TopicSettings};
 pub(crate) use denied_clients::needs_acls;
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{
-    ConfigComparison, ConfigTool, config_number, in_smallest_unit, is_same_value, keys_in_all_units, overridden_keys,
+    ConfigComparison, ConfigTool, config_number, in_smallest_unit, keys_in_all_units, overridden_keys,
     smallest_unit_key,
 };
 pub use followed_users::FollowedUsers;
@@ -127,7 +135,10 @@ pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, proper
 pub(crate) use property_readers::is_read_by;
 pub use property_readers::misplaced_properties;
 pub use record_keys::{decides_fate_of_records, kafka_default, protects_less};
-pub use retention::{CLEANUP_POLICY, RETENTION_TIME, is_retention, keeps_less, keeps_more};
+pub(crate) use retention::retention_keys;
+pub use retention::{
+    RETENTION_TIME, Retention, RetentionChange, is_cleanup_policy, is_longer, is_retention, is_shorter,
+};
 pub use schema_check::nearest_name;
 pub use security_rules::authorizer_conflict;
 pub use server_properties::{
@@ -149,5 +160,6 @@ pub use ssl_engine::{
 };
 pub use template::{Template, TemplateError, TemplateVariable};
 pub use token_rules::{ALLOWED_URLS_FILE, ALLOWED_URLS_OPTION, JWKS_KEY, TOKEN_HANDLER};
+pub use topic_retention::{TOPIC_RETENTION_KEYS, TopicChange, describe_topic_change, waits_for_entry};
 pub use topology_rules::design_warnings;
 pub use typography::stray_character;

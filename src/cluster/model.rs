@@ -12,6 +12,7 @@ use std::time::SystemTime;
 
 use crate::base::{Reason, ReportedError};
 use crate::cluster::accepted_loss::AcceptedLoss;
+use crate::cluster::approvals::Approval;
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_policy::ClientPolicy;
 use crate::cluster::client_rights::ClientRights;
@@ -53,6 +54,7 @@ pub struct Cluster {
     pub clients: Option<ClientPolicy>,
     pub rights: Arc<ClientRights>,
     pub topics: Arc<DeclaredTopics>,
+    pub approvals: Arc<[Approval]>,
     pub templates: Templates,
     /// If set, it replaces the namespace of the pod.
     pub namespace: Option<String>,

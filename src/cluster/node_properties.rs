@@ -9,7 +9,6 @@ use std::path::Path;
 use crate::base::{Finding, HasReason, Reason, Severity};
 use crate::cluster::dead_lines::{DeadLine, dead_lines_of_node};
 use crate::cluster::derived_properties::RenderContext;
-use crate::cluster::kafka_rules::MAX_LINES_OUTSIDE_POD;
 use crate::cluster::listener_settings::SaslMechanism;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::Pool;
@@ -91,12 +90,14 @@ pub fn pool_warnings(
     };
     let mut warnings: Vec<String> = checked.findings.iter().map(render).collect();
     warnings.extend(property_readers::misplaced_properties(cluster, &[]).iter().map(render));
-    warnings.extend(dead_lines_of_node(cluster, pool, &checked.properties).iter().map(new_cluster_warning));
+    let dead = dead_lines_of_node(cluster, pool, &checked.properties);
+    warnings.extend(dead.iter().map(new_cluster_warning));
 
+    // With `strictProperties`, most ignored keys are among the refusals.
+    let reported = checked.findings.iter().map(|finding| &finding.message);
+    let reported = BTreeSet::from_iter(reported.chain(dead.iter().map(|dead| &dead.message)));
     for ignored in kafka_rules::ignored_findings(&checked.properties.lines, cluster.kafka_version) {
-        // With `strictProperties`, most of these are among the refusals.
-        let is_reported = warnings.iter().any(|warning| warning.contains(&ignored.message));
-        if ignored.severity == Severity::Warning && !is_reported {
+        if ignored.severity == Severity::Warning && !reported.contains(&ignored.message) {
             warnings.push(ignored.message);
         }
     }
@@ -149,7 +150,7 @@ pub(crate) fn pool_token_defects(
     })
 }
 
-/// Of too many lines, it checks only those that Kafka may read. `None` if these are too many too, or the pool has no node.
+/// `None` if the pool has no node.
 fn check_pool(
     cluster: &Cluster,
     pool: &Pool,
@@ -159,12 +160,6 @@ fn check_pool(
 ) -> Option<Result<CheckedProperties, TemplateError>> {
     let mut lines = server_properties::properties_from_settings(&cluster.properties, pool.roles);
     lines.extend(variable_lines);
-    if lines.len() > MAX_LINES_OUTSIDE_POD {
-        lines.retain(|line| kafka::may_read_key(&line.key));
-    }
-    if lines.len() > MAX_LINES_OUTSIDE_POD {
-        return None;
-    }
 
     let node = cluster.first_node(pool, namespace)?;
     let run_folder = cluster.templates.run_folder.to_string();

@@ -72,23 +72,6 @@ pub(super) fn applies(group: &str, key: &str, roles: ProcessRoles) -> bool {
 }
 
 impl PropertyOrigin {
-    /// Reads what `Display` prints for a line of a user.
-    pub fn of_user(text: &str) -> Option<Self> {
-        match text.split_once(' ')? {
-            ("settings", section) => {
-                GROUPS.into_iter().find(|group| section == format!("properties.{group}")).map(Self::Settings)
-            }
-            ("file", path) => Some(Self::File(path.to_owned())),
-            ("env", variable) => Some(Self::Environment(variable.to_owned())),
-            _ => None,
-        }
-    }
-
-    /// The variable that sets a key of Kafka in every image.
-    pub fn variable_for(key: &str) -> Self {
-        Self::Environment(format!("KAFKA_{}", key.to_uppercase().replace('.', "_")))
-    }
-
     /// `all`, or the role whose section or file this is.
     pub(crate) fn group(&self) -> &str {
         match self {

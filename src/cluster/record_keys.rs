@@ -2,7 +2,7 @@
 
 use crate::cluster::dynamic_configs::{in_smallest_unit, smallest_unit_key};
 use crate::cluster::property_line::PropertyLine;
-use crate::cluster::retention::{RETENTION_DEFAULTS, keeps_less};
+use crate::cluster::retention::{RETENTION_DEFAULTS, is_shorter};
 use crate::kafka::{ConfigLineEffect, MIN_INSYNC_REPLICAS};
 
 /// The keys for the number of copies, each with Kafka's default.
@@ -16,12 +16,14 @@ const REPLICA_DEFAULTS: [(&str, &str); 7] = [
     ("transaction.state.log.replication.factor", "3"),
 ];
 
-const OTHER_DEFAULTS: [(&str, &str); 6] = [
+const OTHER_DEFAULTS: [(&str, &str); 8] = [
     ("log.cleaner.enable", "true"),
     ("log.cleaner.max.compaction.lag.ms", NO_LIMIT),
     ("log.flush.interval.messages", NO_LIMIT),
     ("log.flush.interval.ms", NO_LIMIT),
     ("log.flush.scheduler.interval.ms", NO_LIMIT),
+    ("log.local.retention.bytes", "-2"),
+    ("log.local.retention.ms", "-2"),
     (UNCLEAN_ELECTION, "false"),
 ];
 
@@ -85,7 +87,7 @@ pub fn protects_less(line: &PropertyLine, other: &PropertyLine) -> bool {
     if REPLICA_DEFAULTS.iter().any(|(known, _)| *known == key) {
         return matches!([value, other].map(|text| text.parse::<i64>()), [Ok(value), Ok(other)] if value < other);
     }
-    keeps_less(key, &value, &other) || (key == UNCLEAN_ELECTION && value == "true" && other == "false")
+    is_shorter(key, &value, &other) || (key == UNCLEAN_ELECTION && value == "true" && other == "false")
 }
 
 /// Whether Kafka ignores a key with this `effect`, although it is plainly meant to decide the fate of records.

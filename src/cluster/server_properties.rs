@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::base::{Reason, ReportedError, decode_text};
-use crate::cluster::dynamic_configs::{in_smallest_unit, is_same_value, keys_in_all_units, smallest_unit_key};
+use crate::cluster::config_values::is_same_value;
+use crate::cluster::dynamic_configs::{in_smallest_unit, keys_in_all_units, smallest_unit_key};
 use crate::cluster::pool::ProcessRoles;
 use crate::cluster::property_keys;
 use crate::cluster::property_line::{GROUPS, PropertyLine, PropertyOrigin, applies};
@@ -58,14 +59,12 @@ impl ServerProperties {
         keys.iter().find_map(|key| self.lines.get(self.lines.binary_search_by(|line| line.key.cmp(key)).ok()?))
     }
 
-    /// Whether the line in use was added or changed since `before`. It was not if the removal of another one has uncovered
-    /// it, or if it was there for another role.
+    /// Whether the line in use was added or changed since `before`. It was not if the removal of another one has uncovered it.
     pub(crate) fn uses_new_line(&self, key: &str, before: &Self) -> bool {
         let Some(used) = self.line_in_use(key) else { return false };
         let count = |properties: &Self| {
             let all = properties.lines.iter().chain(&properties.replaced);
-            let same = all.filter(|line| line.key == used.key && line.value == used.value);
-            same.filter(|line| !before.of_other_roles.contains(line)).count()
+            all.filter(|line| line.key == used.key && line.value == used.value).count()
         };
         count(self) > count(before)
     }

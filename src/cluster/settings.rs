@@ -9,6 +9,7 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use crate::cluster::approvals::Approval;
 use crate::cluster::client_settings::ClientSettings;
 use crate::cluster::declared_topics::TopicSettings;
 use crate::cluster::listener_settings::{ListenerSettings, MAX_ENTRIES, SaslMechanism, default_listeners};
@@ -111,6 +112,10 @@ pub(crate) struct ClusterSettings {
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_TOPICS))]
     pub topics: Vec<TopicSettings>,
+    /// The changes that are intended although they cannot be undone, such as a shorter retention. Each entry works once.
+    #[serde(default)]
+    #[schemars(extend("maxItems" = MAX_NAMES))]
+    pub approvals: Vec<Approval>,
     /// Properties for server.properties, except for those that kraftlet sets itself.
     #[serde(default)]
     pub properties: PropertiesByRole,

@@ -59,6 +59,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             clients,
             rights: rights.into(),
             topics: DeclaredTopics::new(settings.topics, kafka_version).into(),
+            approvals: settings.approvals.into(),
             templates,
             name: settings.name,
             namespace: settings.namespace,

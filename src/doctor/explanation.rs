@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use crate::diagnosis::DoctorReport;
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::changed_node::DownNode;
-use crate::doctor::checks::{agents, changed_node, log_recovery, restart_advice, stateful_sets};
+use crate::doctor::checks::{agents, changed_node, disk, log_recovery, restart_advice, stateful_sets};
 use crate::workloads::ClusterPod;
 
 /// What only the API server shows.
@@ -37,6 +37,7 @@ pub fn explain(report: &mut DoctorReport, agents: &[AgentReport], facts: Option<
         changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
     }
 
+    disk::add_held_changes(&mut report.all, &snapshots);
     report.all.extend(agents::unexplained_health(agents, &report.all, now));
     restart_advice::withdraw_harmful_restarts(&mut report.all, &snapshots, now);
 }

@@ -17,7 +17,9 @@ use crate::doctor::checks::stores::CheckedStores;
 use crate::doctor::next_start;
 use crate::doctor::next_start::NodeSettings;
 use crate::kafka::MetaProperties;
-use crate::node::{CertificateProvisioner, InputArgs, NodeInputs, QuorumClientConfig, node_channels, peer_tls_client};
+use crate::node::{
+    CertificateProvisioner, InputArgs, NodeInputs, QuorumClientConfig, RetentionNote, node_channels, peer_tls_client,
+};
 use crate::program::{CommandError, Exit};
 use crate::quorum::{ControllerEndpoint, NodeConfig};
 use crate::reload::{NodeChannels, ReloadMethod};
@@ -149,7 +151,9 @@ fn read_file(path: PathBuf) -> (PathBuf, CheckedFile) {
 
 fn read_properties_files(inputs: &NodeInputs) -> Vec<PropertiesFile> {
     let mut files = Vec::new();
-    for (name, lines) in inputs.properties_files().into_iter().rev().filter(|(_, lines)| !lines.is_empty()) {
+    let held = RetentionNote::held_change(inputs);
+    for (name, lines) in inputs.properties_files(held.as_ref()).into_iter().rev().filter(|(_, lines)| !lines.is_empty())
+    {
         let (path, found) = read_file(inputs.run_folder.join(name));
         let wanted = lines.into_iter().map(|line| (line.key, line.value)).collect();
         files.push(PropertiesFile { path, wanted, found, holds_passwords: name == SECRETS_FILE });

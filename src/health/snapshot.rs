@@ -144,6 +144,9 @@ pub struct RightsSnapshot {
     /// Whether Kafka has no ACL that allows anything from all hosts. It counts only with `in_force`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_acls: bool,
+    /// Whether this node is known to deny a request for a resource without ACLs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub denies_by_default: bool,
 }
 
 /// The properties that change without a restart, as this agent has them.

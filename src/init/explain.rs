@@ -12,9 +12,10 @@ use serde_json::{Value as Json, json};
 use crate::base::reporting::rfc3339;
 use crate::base::{Finding, Severity, error_chain};
 use crate::cluster::{CertificateConfig, PropertyDifference, PropertyLine, PropertyOrigin};
+use crate::init::retention::held_warning;
 use crate::init::scram_users::plan_with_scram_users;
 use crate::kafka::KafkaVersion;
-use crate::node::{CertificateProvisioner, InputArgs, NodeInputs};
+use crate::node::{CertificateProvisioner, InputArgs, NodeInputs, RetentionNote};
 use crate::program::{BOLD, CommandError, CommandOutput, GREEN, OutputFormat, RED, YELLOW};
 use crate::{cluster, kafka, node};
 
@@ -40,7 +41,11 @@ pub struct ExplainArgs {
 ///
 /// A refusal of `init` is printed after the properties, because both help to find out why a pod does not start.
 pub fn explain(args: &ExplainArgs) -> Result<CommandOutput, CommandError> {
-    let inputs = node::read_with_stateful_set(&args.inputs)?;
+    let mut inputs = node::read_with_stateful_set(&args.inputs)?;
+    let held = RetentionNote::held_change(&inputs);
+    inputs.warnings.extend(held.as_ref().map(held_warning));
+    inputs.server_properties.lines = cluster::with_held_retention(&inputs.server_properties.lines, held.as_ref());
+
     let path = inputs.run_folder.join("server.properties");
     let changes = path.exists().then(|| changes(&path, &inputs.server_properties.lines));
     let (sources, storage) = (describe_sources(&inputs)?, describe_storage_plan(&inputs));

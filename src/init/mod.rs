@@ -9,6 +9,7 @@ mod scram_users;
 mod storage;
 mod advice;
 mod formed_mark;
+mod retention;
 mod explain;
 mod jmx_exporter;
 mod run_files;
@@ -27,7 +28,7 @@ use crate::base::{Finding, Reason, disk};
 use crate::init::advice::RefusedStart;
 use crate::init::plan::{InitPlan, InitPlanner};
 use crate::init::run_files::FOLDER_MODE;
-use crate::node::{DiskNote, DiskOrigin, InputArgs, NodeInputs, RetentionNote, lock};
+use crate::node::{DiskNote, DiskOrigin, InputArgs, NodeInputs, lock};
 use crate::operations::recovery::NodeRecovery;
 use crate::program::{CommandError, Exit};
 use crate::storage::{ClusterFormation, DesiredStorage, LogDirOutcome, META_PROPERTIES, PlannedLogDir, StoragePlan};
@@ -80,12 +81,11 @@ pub fn run(args: &InitArgs) -> Result<Vec<String>, CommandError> {
     let plan = plan_and_apply(&planner).map_err(|error| with_advice(error, &inputs, &wanted, &recovery))?;
 
     let mut lines = summary::summary(&inputs, &plan, begun.elapsed());
+    lines.extend(plan.retention.iter().flat_map(|retention| retention.store(&inputs)).map(|warning| warning.line()));
     lines.extend(DiskOrigin::update(origin.as_ref(), &wanted.metadata_log_dir, &inputs).as_ref().map(Finding::line));
     lines
         .extend(DiskNote::update(&inputs, &recovery.adjust(wanted.clone()), &plan.storage).as_ref().map(Finding::line));
     lines.extend(node::static_disk_warning(&inputs, &wanted).as_ref().map(Finding::line));
-    let warning = RetentionNote::of(&inputs).and_then(|note| note.update(&inputs.server_properties));
-    lines.extend(warning.as_ref().map(Finding::line));
     Ok(lines)
 }
 

@@ -12,6 +12,7 @@ use crate::base::yaml::YamlNode;
 use crate::base::{Finding, Reason, disk};
 use crate::init::certificates::NodeCertificates;
 use crate::init::peers::Peers;
+use crate::init::retention::StartRetention;
 use crate::init::run_files::FOLDER_MODE;
 use crate::init::scram_users::plan_with_scram_users;
 use crate::init::{formed_mark, jmx_exporter, outdated_disk, run_files, storage};
@@ -37,6 +38,7 @@ pub(super) struct InitPlan {
     pub storage: StoragePlan,
     pub certificates: Vec<CheckedCertificate>,
     pub revocation_notes: Vec<String>,
+    pub retention: Option<StartRetention>,
 }
 
 struct LogDirs {
@@ -68,9 +70,11 @@ impl InitPlanner<'_> {
         }
         node::check_first_start(self.inputs, &storage)?;
         node::check_first_trust(self.inputs, &storage, &certificates.checked)?;
+        let peers = || self.peers(&certificates);
+        let retention = StartRetention::plan(self.inputs, &log_dirs.wanted, &log_dirs.found, &storage, peers)?;
 
         certificates.create_local_cas()?;
-        self.list_steps(certificates.checked, jar_steps, storage)
+        self.list_steps(certificates.checked, jar_steps, storage, retention)
     }
 
     fn observe_log_dirs(&self) -> Result<LogDirs, CommandError> {
@@ -112,8 +116,11 @@ impl InitPlanner<'_> {
     /// A disk that has gone back in time may start only if the other nodes have its data. Returns that evidence.
     fn check_outdated_disk(&self, certificates: &NodeCertificates) -> Result<Option<Finding>, CommandError> {
         let Some(cause) = self.recovery.outdated_cause() else { return Ok(None) };
-        let peers = Peers::new(self.inputs, &certificates.controller_tls(self.inputs)?, &certificates.checked)?;
-        outdated_disk::check(self.inputs, &peers, &cause).map(Some)
+        outdated_disk::check(self.inputs, &self.peers(certificates)?, &cause).map(Some)
+    }
+
+    fn peers(&self, certificates: &NodeCertificates) -> Result<Peers, CommandError> {
+        Peers::new(self.inputs, &certificates.controller_tls(self.inputs)?, &certificates.checked)
     }
 
     /// The log directories are formatted last.
@@ -122,6 +129,7 @@ impl InitPlanner<'_> {
         certificates: Vec<CheckedCertificate>,
         jar_steps: Vec<DiskStep>,
         storage: StoragePlan,
+        retention: Option<StartRetention>,
     ) -> Result<InitPlan, CommandError> {
         let run_folder = &self.inputs.run_folder;
         let mut steps = disk::create_dir_steps(run_folder, FOLDER_MODE);
@@ -135,8 +143,9 @@ impl InitPlanner<'_> {
         let (revocation_steps, revocation_notes) = access::plan_revocations(self.inputs, self.settings_file, &bundles)?;
         steps.extend(revocation_steps);
 
-        steps.extend(run_files::file_steps(self.inputs, self.settings));
+        let held = retention.as_ref().and_then(|retention| retention.held.as_ref());
+        steps.extend(run_files::file_steps(self.inputs, self.settings, held));
         steps.extend(storage.steps.iter().cloned());
-        Ok(InitPlan { steps, storage, certificates, revocation_notes })
+        Ok(InitPlan { steps, storage, certificates, revocation_notes, retention })
     }
 }

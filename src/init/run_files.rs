@@ -5,7 +5,7 @@
 use crate::base::disk::DiskStep;
 use crate::base::yaml::YamlNode;
 use crate::cluster;
-use crate::cluster::{ALLOWED_URLS_FILE, PropertyLine, SECRETS_FILE};
+use crate::cluster::{ALLOWED_URLS_FILE, HeldChange, PropertyLine, SECRETS_FILE};
 use crate::node::{ACCEPTED_SETTINGS_FILE, AcceptedSettings, NodeInputs};
 
 /// All containers of the pod may read a file without passwords.
@@ -18,9 +18,9 @@ const SCRIPT_MODE: u32 = 0o755;
 
 pub(super) const FOLDER_MODE: u32 = 0o755;
 
-pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode) -> Vec<DiskStep> {
-    let mut steps = vec![accepted_settings_step(inputs, settings)];
-    steps.extend(property_file_steps(inputs));
+pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode, held: Option<&HeldChange>) -> Vec<DiskStep> {
+    let mut steps = vec![accepted_settings_step(inputs, settings, held)];
+    steps.extend(property_file_steps(inputs, held));
     steps.extend(tool_steps(inputs));
     // Options from a Secret may have passwords.
     steps.push(DiskStep::replace(
@@ -34,16 +34,17 @@ pub(super) fn file_steps(inputs: &NodeInputs, settings: &YamlNode) -> Vec<DiskSt
     steps
 }
 
-fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode) -> DiskStep {
-    let server_properties = render_properties(inputs, &inputs.server_properties.lines);
+fn accepted_settings_step(inputs: &NodeInputs, settings: &YamlNode, held: Option<&HeldChange>) -> DiskStep {
+    let server_properties =
+        render_properties(inputs, &cluster::with_held_retention(&inputs.server_properties.lines, held));
     let mut accepted = AcceptedSettings::new(inputs.node.pod.to_string(), settings, server_properties.as_bytes());
     accepted.identity.clone_from(&inputs.cluster.identity);
     DiskStep::replace(inputs.run_folder.join(ACCEPTED_SETTINGS_FILE), accepted.encode(), PROPERTIES_MODE)
 }
 
-fn property_file_steps(inputs: &NodeInputs) -> Vec<DiskStep> {
+fn property_file_steps(inputs: &NodeInputs, held: Option<&HeldChange>) -> Vec<DiskStep> {
     let mut steps = Vec::new();
-    for (name, lines) in inputs.properties_files() {
+    for (name, lines) in inputs.properties_files(held) {
         let path = inputs.run_folder.join(name);
         let is_secret = name == SECRETS_FILE;
         // A file without passwords is emptied. It is not deleted, because kraftlet deletes nothing.

@@ -17,10 +17,10 @@ use crate::inject::plan::{ControllingOwner, InjectionPlan};
 use crate::inject::reinjection::Reinjection;
 use crate::inject::yaml::rewrite;
 use crate::inject::yaml::rewrite::ChangedText;
-use crate::inject::{admission, client_sidecar, injection_request, plan, reinjection, removal};
+use crate::inject::{admission, client_sidecar, injection_request, plan, reinjection, removal, settings_warnings};
 use crate::kubernetes::{CLUSTER_ANNOTATION, INJECTED_ANNOTATION, annotation, object_name, text};
+use crate::manifest;
 use crate::manifest::{InjectionRefusal, KafkaContainer, ManifestDocument, ManifestObject, SettingsResult};
-use crate::{cluster, manifest};
 
 /// The input beside the manifests.
 #[derive(Debug, Default)]
@@ -259,7 +259,7 @@ impl ManifestObject<'_> {
             Err(refusal) => return vec![self.about(format_args!("the settings are invalid: {refusal}"))],
         };
         let mut warnings =
-            Vec::from_iter(cluster::design_warnings(&cluster).iter().map(|finding| self.about(finding.with_reason())));
+            Vec::from_iter(settings_warnings::design_warnings(&cluster).iter().map(|warning| self.about(warning)));
         if may_lack_webhook && cluster.cluster_id.is_none() {
             warnings.push(self.about(CLUSTER_ID_WARNING));
         }

@@ -3,16 +3,19 @@
 //! These are warnings, even if `init` refuses: a file or a Secret of the pod may override a value, and the update of
 //! a StatefulSet may be a part of the repair. A change that adds such a refusal is refused
 //! (`src/cluster/change/properties.rs`).
+//!
+//! This file does I/O.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::SystemTime;
 
 use serde_json::Value;
 
 use crate::base::Reason;
 use crate::cluster;
-use crate::cluster::{Cluster, Pool, UnseenInputs};
+use crate::cluster::{Approvals, Cluster, Pool, UnseenInputs};
 use crate::inject::variables::variable_lines;
 use crate::kubernetes::text;
 use crate::manifest::KafkaContainer;
@@ -29,10 +32,16 @@ pub(crate) fn of_settings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let pools = cluster.pools.iter().filter(|pool| roles.insert(pool.roles.short_name()));
     let of_pool = |pool| cluster::pool_warnings(cluster, pool, namespace, Vec::new(), UnseenInputs::Properties);
     let mut known = BTreeSet::new();
-    let of_design = cluster::design_warnings(cluster).into_iter().map(|finding| finding.with_reason());
+    let of_design = design_warnings(cluster).into_iter();
     let warnings = pools.flat_map(of_pool).chain(of_design).chain(external_name_warnings(cluster, namespace));
     let warnings = warnings.chain(client_namespace_warning(cluster));
     warnings.filter(|warning| known.insert(warning.clone())).take(MAX_WARNINGS).collect()
+}
+
+/// The choices that are most likely not intended, and the approvals that are ignored today.
+pub(crate) fn design_warnings(cluster: &Cluster) -> Vec<String> {
+    let of_approvals = Approvals { entries: &cluster.approvals, now: SystemTime::now() }.warnings();
+    of_approvals.chain(cluster::design_warnings(cluster)).map(|finding| finding.with_reason()).collect()
 }
 
 /// The signer issues a name beyond the pod and its Services only after it was permitted, which cannot be seen here.

@@ -19,7 +19,7 @@ pub use formats::checkpoint::{
 };
 pub use formats::config_names::{
     ConfigLineEffect, broker_key_of, config_key, config_line_effect, dynamic_keys, expected_value,
-    is_key_of_any_release, may_read_key, supported_keys, topic_keys, topic_synonyms,
+    is_key_of_any_release, supported_keys, topic_keys, topic_synonyms,
 };
 pub use formats::features::{default_levels, feature_levels};
 pub use formats::jaas::{JaasEntry, JaasError};

@@ -86,13 +86,6 @@ pub const REFUSED_ANNOTATION: &str = "kraftlet.dev/refused";
 /// its ports: those of all pools, separated by commas.
 pub const REVISION_ANNOTATION: &str = "kraftlet.dev/settings-revision";
 
-/// On the chart's ConfigMap: the variables for retention that the same commit gives its pools, each as `<StatefulSet>/<name>`,
-/// separated by commas.
-pub const RETENTION_VARIABLES_ANNOTATION: &str = "kraftlet.dev/retention-variables";
-
-/// Beside it: a JSON object with the value of each entry, which is null for one from another object.
-pub const RETENTION_VALUES_ANNOTATION: &str = "kraftlet.dev/retention-values";
-
 /// On an object that a node needs until it is drained: `pod/<name>` or `statefulset/<name>`.
 pub const SERVES_ANNOTATION: &str = "kraftlet.dev/serves";
 

@@ -73,6 +73,11 @@ impl DiskNote {
         })
     }
 
+    /// Whether kraftlet has started a broker on these disks.
+    pub fn has_log_dirs(&self) -> bool {
+        !self.log_dirs.is_empty()
+    }
+
     /// To be called when `plan` is applied. A failure is only a warning, so that a full disk still starts.
     pub fn update(inputs: &NodeInputs, wanted: &DesiredStorage, plan: &StoragePlan) -> Option<Finding> {
         let mut note = Self::read(wanted);

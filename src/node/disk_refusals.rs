@@ -11,7 +11,6 @@ use crate::node::disk_note::DroppedLogDir;
 use crate::node::first_start::check_first_start;
 use crate::node::inputs::NodeInputs;
 use crate::node::notes::{UNMARKED_FILE, has_note};
-use crate::node::retention_note::RetentionNote;
 use crate::program::{CommandError, Exit, both};
 use crate::storage;
 use crate::storage::{ClusterFormation, DesiredStorage, ObservedStorage, QuorumQueryResponse, StoragePlan};
@@ -22,9 +21,7 @@ pub fn check_without_peers(
     wanted: &DesiredStorage,
     found: &ObservedStorage,
 ) -> Result<(), CommandError> {
-    // A disk on which Kafka has never run has no records to lose.
-    let retention = if found.has_records() { RetentionNote::check(inputs) } else { Ok(()) };
-    both(both(check_sole_broker(inputs, wanted, found), check_plan(inputs, wanted, found)), retention)?;
+    both(check_sole_broker(inputs, wanted, found), check_plan(inputs, wanted, found))?;
 
     // The records may be those of another cluster, and that refusal has another way out.
     check_formed_mark(inputs, wanted)

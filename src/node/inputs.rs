@@ -13,8 +13,8 @@ use crate::base::yaml::YamlNode;
 use crate::base::{Finding, HasReason, Reason, Severity, decode_text};
 use crate::certificates::CaRevisions;
 use crate::cluster::{
-    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, DeadLine, ImageProfile, PropertyLine, PropertyOrigin,
-    RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,
+    CheckedProperties, Cluster, ClusterIdentity, ClusterNode, DeadLine, HeldChange, ImageProfile, PropertyLine,
+    PropertyOrigin, RenderContext, SECRETS_FILE, ServerProperties, StoreType, UnseenInputs,
 };
 use crate::kafka::{ClusterId, KafkaVersion, SaslLogin};
 use crate::kubernetes::{IMAGE_PROFILE_VARIABLE, IMAGE_RELEASE_VARIABLE, OWN_PROVIDERS_VARIABLE, PodMetadata};
@@ -237,13 +237,14 @@ impl NodeInputs {
     }
 
     /// The names and lines of the properties files, in the order in which they are written: `server.properties`
-    /// refers to the file with the passwords. Files that are not needed have no lines.
-    pub fn properties_files(&self) -> [(&'static str, Vec<PropertyLine>); 3] {
+    /// refers to the file with the passwords. Files that are not needed have no lines. The broker keeps the old
+    /// values of a `held` change.
+    pub fn properties_files(&self, held: Option<&HeldChange>) -> [(&'static str, Vec<PropertyLine>); 3] {
         let (server, client) = (&self.server_properties, &self.client_properties);
         [
             (SECRETS_FILE, server.secrets.iter().chain(&client.secrets).cloned().collect()),
             ("client.properties", client.lines.clone()),
-            ("server.properties", server.lines.clone()),
+            ("server.properties", cluster::with_held_retention(&server.lines, held)),
         ]
     }
 }

@@ -38,7 +38,7 @@ pub fn certificate_refusals(present: &NodeInputs, started_with: &Cluster, now: S
 /// Why `init` would not use the log directories; empty if it would. Also empty if a directory is not formatted, or if
 /// the other controllers decide: only `init` itself has the mounts and the responses for that.
 ///
-/// What the next pod may not meet is a warning: it may have another variable, and the webhook may mark the cluster.
+/// What the next pod may not meet is a warning: the webhook may mark the cluster.
 pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<Finding>, CommandError> {
     let wanted = desired_storage::required_storage(present)?;
     let found = desired_storage::observe_storage(&wanted);
@@ -49,9 +49,6 @@ pub fn storage_refusals(present: &NodeInputs) -> Result<Vec<Finding>, CommandErr
     }
     let Err(error) = check_without_peers(present, &wanted, &found) else { return Ok(Vec::new()) };
     let finding = |(message, reason): &(String, Reason)| match reason {
-        Reason::RetentionDropped => {
-            Finding::warning(*reason, format!("the next pod starts only if it has a new variable or file: {message}"))
-        }
         Reason::ClusterNotMarkedFormed => Finding::warning(*reason, format!("no new pod would start: {message}")),
         _ => Finding::refusal(*reason, message),
     };

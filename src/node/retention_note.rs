@@ -1,8 +1,6 @@
-//! A note on a broker's disk of the lines for retention with which it has run.
+//! A note on a broker's disk with its stored retention.
 //!
-//! The webhook compares only two versions of the same object. It cannot see a new installation, nor a variable or a
-//! properties file that is gone. The note has no dynamic config and no `--override`, because `init` could not tell whether
-//! these still apply.
+//! The note has no value that was set by hand and no `--override`, because `init` could not tell whether these still apply.
 //!
 //! This file does I/O.
 
@@ -14,35 +12,38 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::DiskStep;
 use crate::base::{Finding, HasReason, Reason, disk, error_chain};
 use crate::cluster::{
-    FallOccasion, PropertyLine, PropertyOrigin, Retention, ServerProperties, WantedProperties, read_no_follow,
-    retention_falls, retentions,
+    HeldChange, PropertyLine, PropertyOrigin, Retention, RetentionBasis, ServerProperties, StoredRetention,
+    broker_retention, is_retention, read_no_follow, smallest_unit_key,
 };
 use crate::kafka::ClusterId;
 use crate::node::inputs::NodeInputs;
 use crate::node::notes::NOTE_MODE;
-use crate::program::{CommandError, Exit};
 
+#[derive(Clone)]
 pub struct RetentionNote {
     file: PathBuf,
     cluster_id: ClusterId,
 }
 
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct StoredRetention {
+struct NoteContent {
     format_version: u32,
     cluster_id: ClusterId,
     /// The properties of format 1, which has no `lines`. It is written empty, because 0.10.0 requires the key.
     #[serde(default)]
     properties: BTreeMap<String, String>,
-    /// The lines in use and those that they hide.
-    lines: Option<Vec<StoredLine>>,
+    /// With increasing precedence: the node's properties for retention, and then the stored values. After a rollback, 0.10.0
+    /// applies a shorter property only if it is not among these.
+    lines: Option<Vec<NotedLine>>,
     #[serde(default)]
-    other_roles: Vec<StoredLine>,
+    resolved: Retention,
+    #[serde(default)]
+    basis: RetentionBasis,
 }
 
-#[derive(PartialEq, Serialize, Deserialize)]
-struct StoredLine {
+#[derive(Serialize, Deserialize)]
+struct NotedLine {
     origin: String,
     key: String,
     value: String,
@@ -61,100 +62,68 @@ impl RetentionNote {
         node.pool.roles.is_broker().then_some(note)
     }
 
-    /// Refuses a start at which the broker would keep less than before, unless a new or changed line says so.
-    pub fn check(inputs: &NodeInputs) -> Result<(), CommandError> {
-        let Some(Ok(noted)) = Self::of(inputs).map(|note| note.read()) else { return Ok(()) };
-        let falls = retention_falls(&noted, &inputs.server_properties).into_iter().filter(|fall| !fall.is_named);
-        let messages = falls.map(|fall| fall.refusal(&inputs.cluster, &inputs.node.pool, FallOccasion::Start));
-        let refusals = messages.map(|message| (message, Reason::RetentionDropped)).collect();
-        CommandError::from_messages(Exit::ActionRequired, refusals).map_or(Ok(()), Err)
+    /// What `init` would hold back of these inputs, as far as the note shows.
+    pub fn held_change(inputs: &NodeInputs) -> Option<HeldChange> {
+        let wanted = broker_retention(&inputs.server_properties);
+        let stored = Self::of(inputs)?.read().unwrap_or_else(|_| Some(StoredRetention::lost(wanted.clone())))?;
+        stored.held_change(&inputs.node.pool.stateful_set, &wanted)
     }
 
-    /// Notes the lines with which Kafka starts. A failure is only a warning, so that a full disk still starts.
-    pub fn update(&self, properties: &ServerProperties) -> Option<Finding> {
-        self.read().and_then(|noted| self.write(&noted, &retentions(properties))).err()
-    }
-
-    /// Notes the lines that the agent applies while Kafka runs. A removed line stays, and so does one that waits for a restart.
-    pub fn update_live(&self, wanted: &WantedProperties) -> Option<Finding> {
-        let noted = match self.read() {
-            Ok(noted) => noted,
-            Err(warning) => return Some(warning),
-        };
-
-        let mut running = retentions(&noted);
-        for (former, next) in running.iter_mut().zip(retentions(&wanted.properties)) {
-            let is_applied = wanted.values.get(next.key).is_some_and(|value| {
-                let is_permitted = value.is_ordered || next.fall_from(*former).is_none();
-                value.is_live && value.line.named().is_some() && is_permitted
-            });
-            if is_applied {
-                *former = next;
-            }
-        }
-        self.write(&noted, &running).err()
-    }
-
-    /// Empty if the disk has no note of this cluster. A damaged note stays, because a person may still read the values in it.
-    pub fn read(&self) -> Result<ServerProperties, Finding> {
+    /// `None` if the disk has no note of this cluster.
+    pub fn read(&self) -> Result<Option<StoredRetention>, Finding> {
         if !self.file.exists() {
-            return Ok(ServerProperties::default());
+            return Ok(None);
         }
 
         let unreadable = |cause: String| {
             let message = format!(
-                "{} cannot be read, so a lost retention goes unnoticed: {cause}; check the retention, and delete the file",
+                "{} cannot be read: {cause}. The broker deletes no records until it has the retention of its pool, or an approval",
                 self.file.display()
             );
             Finding::warning(Reason::FileUnreadable, message)
         };
         let bytes = read_no_follow(&self.file).map_err(|error| unreadable(error_chain(&error)))?;
-        let stored: StoredRetention = serde_json::from_slice(&bytes).map_err(|error| unreadable(error.to_string()))?;
-        Ok(if stored.cluster_id == self.cluster_id { stored.into_properties() } else { ServerProperties::default() })
+        let content: NoteContent = serde_json::from_slice(&bytes).map_err(|error| unreadable(error.to_string()))?;
+        Ok((content.cluster_id == self.cluster_id).then(|| content.into_retention()))
     }
 
-    fn write(&self, noted: &ServerProperties, running: &[Retention<'_>]) -> Result<(), Finding> {
-        let stored = self.stored(running);
-        if stored == self.stored(&retentions(noted)) {
-            return Ok(());
+    /// A failure is only a warning, so that a full disk still starts. A damaged note stays while the retention is unknown,
+    /// because a person may still read the values in it.
+    pub fn write(&self, stored: &StoredRetention, properties: &ServerProperties) -> Option<Finding> {
+        let text = format!("{:#}\n", serde_json::json!(self.content(stored, properties)));
+        let is_current = read_no_follow(&self.file).is_ok_and(|bytes| *bytes == text.as_bytes());
+        if is_current || stored.basis == RetentionBasis::Lost {
+            return None;
         }
-
-        let text = format!("{:#}\n", serde_json::json!(stored));
-        disk::apply([&DiskStep::replace(&self.file, text, NOTE_MODE)]).map_err(|error| {
-            Finding::warning(error.reason(), format!("the retention is not noted: {}", error_chain(&error)))
-        })
+        let error = disk::apply([&DiskStep::replace(&self.file, text, NOTE_MODE)]).err()?;
+        Some(Finding::warning(error.reason(), format!("the retention is not noted: {}", error_chain(&error))))
     }
 
-    fn stored(&self, retentions: &[Retention<'_>]) -> StoredRetention {
-        StoredRetention {
+    fn content(&self, stored: &StoredRetention, properties: &ServerProperties) -> NoteContent {
+        let of_node = properties.of_other_roles.iter().chain(&properties.replaced).chain(&properties.lines);
+        let of_node = of_node.filter(|line| is_retention(smallest_unit_key(&line.key))).cloned();
+        let values = stored.values.iter().map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Derived));
+        let noted =
+            |line: PropertyLine| NotedLine { origin: line.origin.to_string(), key: line.key, value: line.value };
+        NoteContent {
             format_version: FORMAT_VERSION,
             cluster_id: self.cluster_id.clone(),
             properties: BTreeMap::new(),
-            lines: Some(retentions.iter().flat_map(|one| one.lines()).map(StoredLine::of).collect()),
-            other_roles: retentions.iter().flat_map(|one| one.lines_of_other_roles()).map(StoredLine::of).collect(),
+            lines: Some(of_node.chain(values).map(noted).collect()),
+            resolved: stored.resolved.clone(),
+            basis: stored.basis,
         }
     }
 }
 
-impl StoredRetention {
-    fn into_properties(self) -> ServerProperties {
-        let without_origin = |(key, value)| StoredLine { origin: String::new(), key, value };
-        let lines = self.lines.unwrap_or_else(|| self.properties.into_iter().map(without_origin).collect());
-        ServerProperties {
-            of_other_roles: self.other_roles.into_iter().map(StoredLine::into_line).collect(),
-            ..ServerProperties::of_user(lines.into_iter().map(StoredLine::into_line).collect())
-        }
-    }
-}
-
-impl StoredLine {
-    fn of(line: &PropertyLine) -> Self {
-        Self { origin: line.origin.to_string(), key: line.key.clone(), value: line.value.clone() }
-    }
-
-    fn into_line(self) -> PropertyLine {
-        // Format 1 has no origins. A way out with a variable changes no other pool.
-        let origin = PropertyOrigin::of_user(&self.origin).unwrap_or_else(|| PropertyOrigin::variable_for(&self.key));
-        PropertyLine::new(self.key, self.value, origin)
+impl NoteContent {
+    fn into_retention(self) -> StoredRetention {
+        let pairs = match self.lines {
+            Some(lines) => Vec::from_iter(lines.into_iter().map(|line| (line.key, line.value))),
+            None => Vec::from_iter(self.properties),
+        };
+        let lines = pairs.into_iter().map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Default));
+        let values = broker_retention(&ServerProperties::of_user(lines.collect()));
+        StoredRetention { values, resolved: self.resolved, basis: self.basis }
     }
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::agent::{ConditionLog, SidecarContext, config_tool};
 use crate::base::reporting::{BoundedText, HealthCondition};
@@ -18,7 +18,7 @@ use crate::cluster::{ConfigComparison, UnreloadedClient, WantedProperties};
 use crate::kafka::{KafkaConnection, NodeConfig};
 use crate::node::peer_tls_client;
 use crate::operations::properties;
-use crate::operations::properties::{PropertyPlan, PropertyPlanner, RoundOutcome};
+use crate::operations::properties::{PropertyPlan, PropertyPlanner, RetentionRound, RoundOutcome};
 use crate::quorum::BrokerStatus;
 use crate::reload::{KafkaStart, ListenerPurpose, NodeListener, StartNote};
 use crate::{certificates, cluster, health};
@@ -38,6 +38,8 @@ struct ConfigWatch {
     wanted: Option<Arc<WantedProperties>>,
     /// When the settings have last changed, or a dynamic config.
     changed_at: Option<Instant>,
+    /// `None` in attach mode, and for a node that is no broker.
+    retention: Option<RetentionRound>,
     planner: PropertyPlanner,
     /// `None` if the last iteration could not plan.
     plan: Option<PropertyPlan>,
@@ -72,8 +74,10 @@ const MAX_OVERRIDDEN_KEYS: usize = 128;
 /// Never returns.
 pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut settings = context.state.properties.subscribe();
-    let mut watch = ConfigWatch::default();
+    let mut approvals = context.state.approvals.subscribe();
+    let mut watch = ConfigWatch { retention: RetentionRound::start(&context).await, ..ConfigWatch::default() };
     loop {
+        approvals.mark_unchanged();
         let wanted = settings.borrow_and_update().clone();
         if wanted.is_some() && wanted != watch.wanted {
             watch.wanted.clone_from(&wanted);
@@ -85,6 +89,11 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         watch.publish_progress(&context, wanted.as_deref());
         if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
             watch.observe_and_apply(&context, wanted.as_deref()).await;
+            if let Some((retention, wanted)) = watch.retention.as_mut().zip(wanted.as_deref())
+                && watch.plan.is_none()
+            {
+                retention.run_without_kafka(&context, wanted).await;
+            }
             watch.publish_progress(&context, wanted.as_deref());
         }
 
@@ -92,7 +101,11 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
             watch.publish(&context, SystemTime::now());
             if wanted.is_some() && !is_serving(&context) { START_INTERVAL } else { LOOP_INTERVAL }
         });
-        let _ = timeout(pause, settings.changed()).await;
+        tokio::select! {
+            Ok(()) = settings.changed() => {}
+            Ok(()) = approvals.changed() => {}
+            () = sleep(pause) => {}
+        }
     }
 }
 
@@ -115,7 +128,11 @@ impl ConfigWatch {
             if let Some(wanted) = wanted
                 && is_serving(context)
             {
-                let plan = self.plan.insert(self.planner.plan(wanted, &self.configs));
+                if let Some(retention) = &mut self.retention {
+                    retention.run(context, &mut connection, wanted, &self.configs).await;
+                }
+                let permitted = self.permitted(wanted);
+                let plan = self.plan.insert(self.planner.plan(&permitted, &self.configs));
                 let RoundOutcome { has_written, obstacles, awaiting_restart } =
                     properties::run_round(context, &mut connection, plan).await;
                 self.obstacles = obstacles;
@@ -137,8 +154,13 @@ impl ConfigWatch {
         });
 
         let is_in_force = self.plan.as_ref().is_some_and(PropertyPlan::is_in_force);
-        let is_idle = wanted.is_none_or(|wanted| is_in_force && wanted.has_current_file());
+        let is_waiting = self.retention.as_ref().is_some_and(|one| one.obstacle.is_some() || one.awaits_peers);
+        let is_idle = wanted.is_none_or(|wanted| is_in_force && wanted.has_current_file() && !is_waiting);
         self.read_at = is_idle.then(Instant::now);
+    }
+
+    fn permitted(&self, wanted: &WantedProperties) -> WantedProperties {
+        self.retention.as_ref().map_or_else(|| wanted.clone(), |retention| retention.permitted(wanted))
     }
 
     /// Tries each listener, because a dynamic keystore may keep the agent from connecting to one. Returns the connection if
@@ -170,7 +192,8 @@ impl ConfigWatch {
     }
 
     fn publish_progress(&self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
-        let progress = wanted.map(|wanted| properties::properties_snapshot(wanted, self.plan.as_ref()));
+        let progress =
+            wanted.map(|wanted| properties::properties_snapshot(&self.permitted(wanted), self.plan.as_ref()));
         if context.publisher.latest().properties != progress {
             context.publisher.update(|snapshot| snapshot.properties = progress);
         }
@@ -187,7 +210,9 @@ impl ConfigWatch {
 
     fn publish(&mut self, context: &SidecarContext, now: SystemTime) {
         let mut conditions = self.override_conditions(context, now);
-        for obstacle in self.obstacles.iter().take(MAX_OVERRIDES) {
+        let held = self.retention.iter().flat_map(|retention| &retention.obstacle);
+        let without_effect = self.wanted.iter().flat_map(|wanted| &wanted.dead_line);
+        for obstacle in held.chain(without_effect).chain(&self.obstacles).take(MAX_OVERRIDES) {
             conditions.push(HealthCondition::without_deadline(Reason::PropertyNotApplied, obstacle, now));
         }
         if let Some(cause) = &self.failure {

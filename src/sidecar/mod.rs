@@ -117,7 +117,6 @@ async fn run_loops(
     })?;
     let context = Rc::new(context);
     settings_loop::use_present_nodes(&context, &inputs);
-    let is_new_pod = settings_loop::is_new_pod(&context);
     let mut loops = JoinSet::new();
     let (orders, received_orders) = mpsc::channel(ORDER_QUEUE_LENGTH);
     let (access_requests, received_access_requests) = mpsc::channel(ORDER_QUEUE_LENGTH);
@@ -165,7 +164,7 @@ async fn run_loops(
     loops.spawn_local(declarations::run_user_loop(Rc::clone(&context)));
     loops.spawn_local(startup_loop::run(Rc::clone(&context)));
     loops.spawn_local(lag::run_loop(Rc::clone(&context)));
-    loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs, is_new_pod));
+    loops.spawn_local(settings_loop::run(Rc::clone(&context), inputs));
     loops.spawn_local(events_loop::run(Rc::clone(&context), snapshots));
     if let Some(inputs) = &context.inputs {
         DiskNote::forget_empty_dirs(inputs);

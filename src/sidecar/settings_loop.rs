@@ -79,15 +79,8 @@ pub(crate) fn use_present_nodes(context: &SidecarContext, args: &InputArgs) {
     let _ = update_nodes(context, started_with, present);
 }
 
-/// Whether `init` has run since the last sidecar. It is called before the loops start, which write the start note.
-pub(crate) fn is_new_pod(context: &SidecarContext) -> bool {
-    let written_at = |path: &Path| path.metadata().ok()?.modified().ok();
-    let by_init = context.inputs.as_ref().and_then(|inputs| written_at(&inputs.run_folder.join("server.properties")));
-    by_init > context.start_note.as_deref().and_then(written_at)
-}
-
 /// Never returns. In attach mode there are no settings to compare.
-pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs, is_new_pod: bool) {
+pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs) {
     let Some(inputs) = &context.inputs else { return pending().await };
     let heartbeat = context.state.watchdog.watch_loop("settings", HEARTBEAT_TIMEOUT, Instant::now());
     let mut reader = PresentSettings::new(&args.settings, &inputs.run_folder);
@@ -97,8 +90,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, args: InputArgs, is_new_pod
 
     let mut comparison_task = BackgroundTask::<SettingsComparison>::default();
     let mut published = PublishedSettings::default();
-    let mut wanted =
-        WantedProperties::at_start(&inputs.cluster, inputs.node.pool.roles, &inputs.server_properties, is_new_pod);
+    let mut wanted = WantedProperties::at_start(&inputs.cluster, inputs.node.pool.roles, &inputs.server_properties);
     let mut repeated = None;
     let mut interval = COMPARE_INTERVAL;
     loop {
@@ -154,6 +146,7 @@ impl PublishedSettings {
         let comparison = comparison.map(|keys| keys.map(|keys| needing_restart(context, started_with, keys)));
 
         let accepted = if comparison.is_ok() { present.ok() } else { None };
+        send_if_changed(&context.state.approvals, accepted.as_ref().map_or_default(|one| Arc::clone(&one.approvals)));
         send_if_changed(&context.state.rights, accepted.as_ref().and_then(effective_rights));
         send_if_changed(&context.state.topics, accepted.as_ref().map(|cluster| Arc::clone(&cluster.topics)));
         let NodeInputs { node, server_properties, .. } = started_with;
@@ -165,9 +158,6 @@ impl PublishedSettings {
             wanted.dead_line =
                 cluster::dead_lines_of_node(present, pool, &properties).into_iter().next().map(|dead| dead.message);
             wanted.update(present, properties);
-            if context.state.properties.borrow().as_deref() != Some(&*wanted) {
-                note_retention(started_with, wanted.clone());
-            }
         }
         send_if_changed(&context.state.properties, accepted.is_some().then(|| Arc::new(wanted.clone())));
 
@@ -184,16 +174,6 @@ fn publish_missing_properties(context: &SidecarContext, is_missing: bool) {
         "the run folder has no server.properties, so Kafka cannot start; only `init` of a new pod fills that folder";
     let condition = HealthCondition::without_deadline(Reason::PropertiesMissing, message, SystemTime::now());
     context.publisher.set_conditions("run folder", is_missing.then_some(condition));
-}
-
-/// The loop does not wait for the disk.
-fn note_retention(inputs: &NodeInputs, wanted: WantedProperties) {
-    let Some(note) = RetentionNote::of(inputs) else { return };
-    spawn_blocking(move || {
-        if let Some(warning) = note.update_live(&wanted) {
-            tracing::warn!(reason = warning.reason.name(), "{}", warning.message);
-        }
-    });
 }
 
 fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
@@ -388,7 +368,8 @@ fn publish_record_refusal(context: &SidecarContext, refusal: Option<&ReportedErr
 fn changed_keys(present: &NodeInputs, run_folder: &Path) -> ChangedKeys {
     let mut changed_keys = Vec::new();
     // Kafka does not read client.properties, which is for command-line tools.
-    for (name, lines) in present.properties_files().iter().filter(|(name, _)| *name != "client.properties") {
+    let files = present.properties_files(RetentionNote::held_change(present).as_ref());
+    for (name, lines) in files.iter().filter(|(name, _)| *name != "client.properties") {
         let path = run_folder.join(name);
         // `init` writes no secrets file if there are no passwords.
         if lines.is_empty() && !path.exists() {

@@ -1,50 +1,40 @@
-//! The two rules about records, for a new or changed StatefulSet.
+//! What the variables of a new or changed StatefulSet do to records.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::base::Finding;
+use crate::base::{Finding, Reason};
 use crate::cluster;
-use crate::cluster::{Cluster, PodLines, Pool, PoolVariables, PropertyLine, VariableLines, decides_fate_of_records};
+use crate::cluster::{Cluster, PodLines, Pool, PropertyLine, SeenVariables, decides_fate_of_records};
 use crate::inject::{AdmissionRequest, variable_lines};
 use crate::kubernetes::{ACCEPT_ANNOTATION, REVISION_ANNOTATION, annotation, list, object_name};
 use crate::manifest::InjectionRefusal;
 use crate::validation::claims::is_recreation;
-use crate::validation::variables::{is_newly_accepted, pool_variables};
+use crate::validation::variables::is_newly_accepted;
 
 pub(crate) struct VariableChange<'a> {
     request: &'a AdmissionRequest,
     cluster: &'a Cluster,
     pub pool: &'a Pool,
-    /// The old and the new one. A new StatefulSet has no old one.
-    templates: [&'a Value; 2],
+    /// Null for a new StatefulSet.
+    old_template: &'a Value,
+    template: &'a Value,
     before: Vec<PropertyLine>,
     now: Vec<PropertyLine>,
-}
-
-/// What exists of a pool whose StatefulSet is created in a cluster that has formed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PoolPast {
-    Nothing,
-    /// The cluster is installed again, or the PVCs of a new pool were created in advance.
-    Claims,
-    /// After a deletion with `--cascade=orphan`.
-    Pods,
-    /// It was not looked for.
-    Unknown,
 }
 
 impl<'a> VariableChange<'a> {
     /// `None` if the request leaves the properties of all pools as they are.
     pub(crate) fn of(request: &'a AdmissionRequest, cluster: &'a Cluster) -> Option<Self> {
         let pool = cluster.pool(object_name(&request.object))?;
-        let sets = [&request.old_object, &request.object];
-        let templates = sets.map(|set| set.pointer("/spec/template").unwrap_or(&Value::Null));
-        let [before, now] = templates.map(|template| variable_lines(template, cluster));
+        let old_template = request.old_object.pointer("/spec/template").unwrap_or(&Value::Null);
+        let template = request.object.pointer("/spec/template").unwrap_or(&Value::Null);
+        let before = variable_lines(old_template, cluster);
+        let now = variable_lines(template, cluster);
 
         let is_change = if request.old_object.is_null() { !is_recreation(request) } else { before != now };
-        is_change.then_some(Self { request, cluster, pool, templates, before, now })
+        is_change.then_some(Self { request, cluster, pool, old_template, template, before, now })
     }
 
     pub(crate) fn needs_other_pools(&self) -> bool {
@@ -59,45 +49,38 @@ impl<'a> VariableChange<'a> {
         templates.any(|name| claim.strip_prefix(&format!("{name}-")).is_some_and(|pod| pods.contains(pod)))
     }
 
-    /// Returns the warnings. The review of the chart's settings has compared its new pools already.
-    pub(crate) fn check(
-        &self,
-        others: &PoolVariables,
-        config_map: &Value,
-        past: PoolPast,
-    ) -> Result<Vec<String>, InjectionRefusal> {
+    /// Describes a change of a variable for the retention of running brokers, in either direction.
+    pub(crate) fn changed_retention(&self) -> Option<Finding> {
+        let is_of_retention = |line: &&PropertyLine| cluster::is_retention(cluster::smallest_unit_key(&line.key));
+        let is_same = self.before.iter().filter(is_of_retention).eq(self.now.iter().filter(is_of_retention));
+        let message = format!("a variable for the retention of pool {} changes", self.pool.stateful_set);
+        (self.has_running_brokers() && !is_same).then(|| Finding::warning(Reason::RetentionDropped, message))
+    }
+
+    /// Returns the warnings. `others` has the stored variables of the other pools.
+    pub(crate) fn check(&self, others: PodLines) -> Result<Vec<String>, InjectionRefusal> {
         let Self { cluster, pool, .. } = *self;
-        let pod_lines = self.pod_lines(others, config_map);
-        let [before, now] = [&self.before, &self.now].map(|lines| cluster::pool_properties(cluster, pool, lines));
+        let own = PodLines::from([(pool.stateful_set.clone(), self.now.clone())]);
+        let stored = PodLines::from_iter(others.into_iter().chain(own.clone()));
 
-        let mut findings = Vec::new();
-        if !self.request.old_object.is_null() {
-            findings.extend(cluster::added_dead_lines([&self.before, &self.now], cluster, &pod_lines));
-            if pool.roles.is_broker() {
-                findings.extend(cluster::shorter_retentions([&before, &now], cluster, pool));
-            }
-        } else if !cluster.is_formed() {
-            findings.extend(cluster::new_cluster_dead_lines(&self.now, cluster, &pod_lines));
+        let mut findings = if self.request.old_object.is_null() && !cluster.is_formed() {
+            cluster::new_cluster_dead_lines(&self.now, cluster, &stored)
         } else {
-            let is_of_chart = annotation(config_map, REVISION_ANNOTATION).is_some();
-            if past == PoolPast::Nothing && (is_of_chart || others.values().any(|lines| lines.has_pods)) {
-                findings.extend(cluster::added_dead_lines([&[], &self.now], cluster, &pod_lines));
-            }
-
-            // At a reinstallation, the other pools are starting too.
-            let runs = |lines: &&VariableLines| match past {
-                PoolPast::Nothing => lines.has_pods,
-                PoolPast::Claims => lines.is_available,
-                PoolPast::Pods | PoolPast::Unknown => false,
-            };
-            for other in cluster.pools.iter().filter(|other| other.roles.is_broker() && pool.roles.is_broker()) {
-                let Some(variables) = others.get(&other.stateful_set).filter(runs) else { continue };
-                let running = cluster::pool_properties(cluster, other, &variables.stored).with_other_roles(Vec::new());
-                findings.extend(cluster::new_pool_refusals([&running, &now], other, cluster, pool));
-            }
+            // The chart may change the variables of the other pools after this StatefulSet.
+            let lasting = if annotation(self.template, REVISION_ANNOTATION).is_some() { &own } else { &stored };
+            cluster::added_dead_lines(&self.before, &self.now, cluster, SeenVariables { stored: &stored, lasting })
+        };
+        if self.has_running_brokers() {
+            let before = cluster::pool_retention(cluster, pool, &self.before);
+            findings.extend(cluster::shorter_retention(
+                pool,
+                before,
+                &cluster::pool_retention(cluster, pool, &self.now),
+            ));
         }
 
-        let is_refused = |finding: &Finding| finding.is_refusal() && !is_newly_accepted(finding.reason, self.templates);
+        let templates = [self.old_template, self.template];
+        let is_refused = |finding: &Finding| finding.is_refusal() && !is_newly_accepted(finding.reason, templates);
         let refusals = Vec::from_iter(findings.extract_if(.., |finding| is_refused(finding)));
         let Some(first) = refusals.first() else { return Ok(findings.iter().map(Finding::with_reason).collect()) };
         let messages = Vec::from_iter(refusals.iter().map(|refusal| refusal.message.as_str()));
@@ -110,16 +93,7 @@ impl<'a> VariableChange<'a> {
         Err(InjectionRefusal::new(first.reason, message))
     }
 
-    /// The variables of all pools after this commit. If the chart has not announced one of this pool, as after a patch of
-    /// its output, those of the others are unknown.
-    fn pod_lines(&self, others: &PoolVariables, config_map: &Value) -> PodLines {
-        let announced = pool_variables(&self.request.object, config_map, self.cluster).next;
-        let mut for_records = self.now.iter().filter(|line| decides_fate_of_records(&line.key));
-
-        let mut pod_lines = PodLines::from([(self.pool.stateful_set.clone(), self.now.clone())]);
-        if for_records.all(|line| announced.contains(line)) {
-            pod_lines.extend(others.iter().map(|(name, lines)| (name.clone(), lines.next.clone())));
-        }
-        pod_lines
+    fn has_running_brokers(&self) -> bool {
+        self.pool.roles.is_broker() && !self.request.old_object.is_null()
     }
 }

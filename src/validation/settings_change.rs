@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
+use std::time::SystemTime;
 
 use serde_json::Value;
 
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
-use crate::cluster::{Cluster, ClusterIdentity, Pool, PoolVariables, SettingsUpdate, id_refusal};
+use crate::cluster::{
+    Cluster, ClusterIdentity, PodLines, Pool, SettingsUpdate, id_refusal, makes_anonymous_a_super_user,
+};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, REVISION_ANNOTATION, STOPPED_ANNOTATION, annotation, annotation_lists, object_name,
 };
 use crate::manifest::InjectionRefusal;
+use crate::validation::former_agents::FormerAgents;
 use crate::validation::running_revisions::{RunningRevisions, changed_staged_key};
 use crate::validation::variables::is_newly_accepted;
 use crate::validation::waivers::Waiver;
@@ -26,7 +30,8 @@ pub(crate) struct ProposedChange<'a> {
     /// The old and the new one.
     pub config_maps: [&'a Value; 2],
     pub namespace: &'a str,
-    pub variables: &'a PoolVariables,
+    pub variables: &'a PodLines,
+    pub time: SystemTime,
 }
 
 /// What Kubernetes has stored in the namespace of a change. Most changes need none of it, so it is read on demand.
@@ -35,6 +40,8 @@ pub(crate) trait StoredObjects {
     async fn stateful_sets(&self, names: BTreeSet<String>) -> Result<Vec<StatefulSet>, InjectionRefusal>;
 
     async fn running_revisions(&self, cluster: &Cluster) -> Result<RunningRevisions, InjectionRefusal>;
+
+    async fn former_agents(&self, cluster: &Cluster) -> Result<FormerAgents, InjectionRefusal>;
 
     /// The record of the cluster with this name.
     async fn identity(&self, name: &str) -> Result<Option<ClusterIdentity>, InjectionRefusal>;
@@ -48,11 +55,12 @@ pub(crate) async fn review_change(
     change: ProposedChange<'_>,
     stored: &impl StoredObjects,
 ) -> Result<Vec<String>, InjectionRefusal> {
-    let ProposedChange { before, now, config_maps, namespace, variables } = change;
+    let ProposedChange { before, now, config_maps, namespace, variables, time } = change;
     let [_, new_map] = config_maps;
 
     // The two versions of the settings.
-    let compared = SettingsUpdate { before, now, namespace, is_of_chart: change.is_of_chart(), variables }.findings();
+    let compared =
+        SettingsUpdate { before, now, namespace, is_of_chart: change.is_of_chart(), variables, time }.findings();
     let mut findings = Vec::from_iter(compared.into_iter().map(|finding| change.unless_accepted(finding)));
 
     // The StatefulSets.
@@ -80,10 +88,13 @@ pub(crate) async fn review_change(
         }
     }
 
-    match change.refusal(&findings) {
-        Some(refusal) => Err(refusal),
-        None => Ok(findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect()),
+    if let Some(refusal) = change.refusal(&findings) {
+        return Err(refusal);
     }
+    if findings.iter().any(FormerAgents::may_apply) {
+        stored.former_agents(before).await?.check(&findings)?;
+    }
+    Ok(findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect())
 }
 
 /// [`review_change`] without an API server, for tests and fuzzing.
@@ -93,7 +104,8 @@ pub fn review_in_empty_namespace(
     config_maps: [&Value; 2],
     namespace: &str,
 ) -> Result<Vec<String>, InjectionRefusal> {
-    let change = ProposedChange { before, now, config_maps, namespace, variables: &PoolVariables::new() };
+    let time = SystemTime::UNIX_EPOCH;
+    let change = ProposedChange { before, now, config_maps, namespace, variables: &PodLines::new(), time };
     match pin!(review_change(change, &EmptyNamespace)).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
         Poll::Pending => unreachable!("no read of an empty namespace waits"),
@@ -109,6 +121,10 @@ impl StoredObjects for EmptyNamespace {
 
     async fn running_revisions(&self, _: &Cluster) -> Result<RunningRevisions, InjectionRefusal> {
         Ok(RunningRevisions::default())
+    }
+
+    async fn former_agents(&self, _: &Cluster) -> Result<FormerAgents, InjectionRefusal> {
+        Ok(FormerAgents::default())
     }
 
     async fn identity(&self, _: &str) -> Result<Option<ClusterIdentity>, InjectionRefusal> {
@@ -132,12 +148,18 @@ impl ProposedChange<'_> {
         pool_sizes(self.before) != pool_sizes(self.now)
     }
 
+    /// Whether an annotation that the old ConfigMap has too is ignored for this refusal.
+    fn needs_new_annotation(&self, finding: &Finding) -> bool {
+        Waiver::NewAnnotation.covers(finding)
+            || makes_anonymous_a_super_user(self.before, self.now).as_ref() == Some(finding)
+    }
+
     /// Applies the waivers by annotation.
     fn unless_accepted(&self, finding: Finding) -> Finding {
         let reason = finding.reason;
         let [in_old, in_new] = self.config_maps.map(|map| annotation_lists(map, ACCEPT_ANNOTATION, reason.name()));
         for (waiver, is_given) in [
-            (Waiver::Annotation, in_new),
+            (Waiver::Annotation, in_new && !(in_old && self.needs_new_annotation(&finding))),
             (Waiver::NewAnnotation, is_newly_accepted(reason, self.config_maps)),
             (Waiver::FormerAnnotation, in_old),
         ] {
@@ -224,15 +246,13 @@ impl ProposedChange<'_> {
             "Then"
         } else if first.reason == Reason::PropertiesInvalid {
             "If a properties file or an environment variable of the pods overrides this value,"
-        } else if first.reason == Reason::RetentionDropped {
-            "If a properties file or an environment variable of the pods has the value that you want,"
         } else if first.reason == Reason::PropertiesUnused {
             "If a plug-in reads this key, or a properties file or envFrom of the pods has the same value,"
         } else {
             "To do it anyway, or if the cluster has never run,"
         };
         let place = if self.is_of_chart() { "in the chart's value settingsAnnotations" } else { "on the ConfigMap" };
-        let needs_new_annotation = refusals.iter().any(|finding| Waiver::NewAnnotation.covers(finding));
+        let needs_new_annotation = refusals.iter().any(|finding| self.needs_new_annotation(finding));
         let when =
             if needs_new_annotation { ". Add it in this same change: an existing annotation is ignored" } else { "" };
         let message = format!("{message}. {lead} set the annotation {ACCEPT_ANNOTATION}: {reasons} {place}{when}");

@@ -16,8 +16,8 @@ use crate::kubernetes::ACCEPT_ANNOTATION;
 pub(super) enum Waiver {
     /// The new ConfigMap lists the reason in `kraftlet.dev/accept`.
     Annotation,
-    /// Only the new ConfigMap lists it. An annotation that was left behind must not admit the next loss of records,
-    /// the next CA, or the removal of the next last ACL.
+    /// Only the new ConfigMap lists it. An annotation that was left behind must not admit the next property without
+    /// effect, the next CA, or anonymous super users.
     NewAnnotation,
     /// The old ConfigMap lists it. The revert of an accepted commit also removes its annotation.
     FormerAnnotation,
@@ -39,18 +39,17 @@ impl Waiver {
     pub(super) fn reasons(self) -> &'static [Reason] {
         use Reason::{
             ChangeNeedsStages, LogDirsChanged, NodeIdsChanged, NodeNotDrained, OtherClientsAffected, PropertiesInvalid,
-            PropertiesUnused, QuorumTypeChanged, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa, VotersChanged,
+            PropertiesUnused, QuorumTypeChanged, SuperUsersFromOtherCa, VotersChanged,
         };
         match self {
             // The settings do not show all that can make these safe. A property file of the pods may replace an invalid line.
             Self::Annotation       => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, PropertiesInvalid, QuorumTypeChanged],
-            Self::NewAnnotation    => &[PropertiesUnused, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa],
+            Self::NewAnnotation    => &[PropertiesUnused, SuperUsersFromOtherCa],
             Self::FormerAnnotation => &[ChangeNeedsStages],
-            // Not the retention, which the agents change without a restart.
-            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, ResourceOpenedToAll, SuperUsersFromOtherCa, VotersChanged],
+            Self::Revert           => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, NodeIdsChanged, NodeNotDrained, SuperUsersFromOtherCa, VotersChanged],
             Self::RevertOfReplicas => &[VotersChanged],
             Self::RunningPods      => &[ChangeNeedsStages],
-            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, ResourceOpenedToAll, RetentionDropped, SuperUsersFromOtherCa],
+            Self::NotFormed        => &[ChangeNeedsStages, LogDirsChanged, OtherClientsAffected, SuperUsersFromOtherCa],
         }
     }
 

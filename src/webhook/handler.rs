@@ -336,7 +336,7 @@ impl Webhook {
         if let Ok(cluster) = &settings
             && !is_pod
         {
-            plan.warnings.extend(change.check_variables(cluster, config_map).await?);
+            plan.warnings.extend(change.check_variables(cluster).await?);
             plan.warnings.splice(..0, reinstallation::warnings(&self.api, request, cluster).await);
         }
         if let Ok(cluster) = &settings

@@ -2,7 +2,6 @@
 //!
 //! This file does I/O.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use kube::core::params::ListParams;
@@ -10,13 +9,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::{Reason, error_chain};
-use crate::cluster::{Cluster, PoolVariables, PropertyLine, PropertyOrigin, VariableLines, decides_fate_of_records};
+use crate::cluster::{Cluster, PodLines, Pool, PropertyLine, decides_fate_of_records};
 use crate::inject::variable_lines;
-use crate::kubernetes::{
-    ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, RETENTION_VALUES_ANNOTATION, TENANT_PAGE_SIZE, annotation,
-};
+use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CLUSTER_ANNOTATION, TENANT_PAGE_SIZE};
 use crate::manifest::InjectionRefusal;
-use crate::validation;
 use crate::webhook::whole_stateful_set;
 use crate::workloads::{KnownMetadata, Pod};
 
@@ -36,66 +32,32 @@ struct ListedClaim {
 const MAX_POOLS_WITH_VARIABLES: usize = 8;
 const MAX_VARIABLE_BYTES: usize = 8 * 1024;
 
-/// A rollout has two, and one more for each change that interrupts it.
-const MAX_TEMPLATES: usize = 4;
-
 impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
     /// The variables that a change of the settings may meet.
     pub(super) async fn variables_for_change(
         &self,
         before: &Cluster,
         now: &Cluster,
-        config_maps: [&Value; 2],
-    ) -> Result<PoolVariables, InjectionRefusal> {
-        let [old_values, new_values] = config_maps.map(|map| annotation(map, RETENTION_VALUES_ANNOTATION));
+    ) -> Result<PodLines, InjectionRefusal> {
         let [old_pools, new_pools] = [before, now]
             .map(|cluster| Vec::from_iter(cluster.pools.iter().map(|pool| (&pool.stateful_set, pool.roles))));
-        let has_same_pools = old_pools == new_pools;
-        let has_same_properties = before.properties.by_name() == now.properties.by_name() && old_values == new_values;
+        let has_same_properties = before.properties.by_name() == now.properties.by_name();
         let has_same_rights = before.rights.entries.keys().eq(now.rights.entries.keys());
-        if has_same_properties && has_same_pools && has_same_rights {
-            return Ok(PoolVariables::new());
+        if has_same_properties && old_pools == new_pools && has_same_rights && before.topics == now.topics {
+            return Ok(PodLines::new());
         }
-
-        let [_, new_map] = config_maps;
-        let names = before.pools.iter().map(|pool| pool.stateful_set.as_str()).collect();
-        let mut variables = self.variables(names, now, config_maps).await?;
-        for (name, lines) in variables.iter_mut().filter(|(_, lines)| !lines.outdated.is_empty()) {
-            lines.outdated.extend(self.variables_of_pods(before, name).await?);
-        }
-        let added = now.pools.iter().filter(|pool| before.pool(&pool.stateful_set).is_none());
-        let mut announced = validation::announced_pools(added, variables.values().next(), new_map, now);
-        variables.append(&mut announced);
-        Ok(variables)
+        self.variables(before.pools.iter().collect(), now).await
     }
 
-    /// Those of the StatefulSets with these `names`. One that cannot be read is left out, unless one of the old and the new
-    /// ConfigMap announces variables for it.
-    pub(super) async fn variables(
-        &self,
-        mut names: Vec<&str>,
-        cluster: &Cluster,
-        config_maps: [&Value; 2],
-    ) -> Result<PoolVariables, InjectionRefusal> {
-        let [_, new_map] = config_maps;
-        let is_announced =
-            |name: &str| config_maps.iter().any(|map| !validation::announced_variables(map, name).is_empty());
-        names.sort_by_cached_key(|name| !is_announced(name));
-
-        let mut variables = PoolVariables::new();
-        for name in names.into_iter().take(MAX_POOLS_WITH_VARIABLES) {
+    /// The variables of the StatefulSets of these pools. One that cannot be read is left out.
+    pub(super) async fn variables(&self, pools: Vec<&Pool>, cluster: &Cluster) -> Result<PodLines, InjectionRefusal> {
+        let mut variables = PodLines::new();
+        for pool in pools.into_iter().take(MAX_POOLS_WITH_VARIABLES) {
             (self.count_read)()?;
-            let set = match whole_stateful_set::read(self.api, self.namespace, name).await {
-                Ok(Some(set)) => set,
-                Err(error) if is_announced(name) && !error.is_not_found() => {
-                    return Err(unreadable(format!("StatefulSet {name}"), &error));
-                }
-                _ => continue,
-            };
-            let lines = validation::pool_variables(&set, new_map, cluster);
-            let announced = validation::announced_variables(new_map, name);
-            let [stored, next] = [lines.stored, lines.next].map(|lines| within_limit(lines, &announced));
-            variables.insert(name.to_owned(), VariableLines { stored, next, ..lines });
+            if let Ok(Some(set)) = whole_stateful_set::read(self.api, self.namespace, &pool.stateful_set).await {
+                let template = set.pointer("/spec/template").unwrap_or(&Value::Null);
+                variables.insert(pool.stateful_set.clone(), within_limit(variable_lines(template, cluster)));
+            }
         }
         Ok(variables)
     }
@@ -111,33 +73,6 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> PoolReader<'_, F> {
         let listed =
             async { self.api.for_each(&ApiResource::PODS.in_namespace(self.namespace)?, selection, add).await };
         listed.await.map(drop).map_err(|error| unreadable("the pods", &error))
-    }
-
-    /// Reads one pod of each template. Only these still show a variable that the StatefulSet has lost.
-    async fn variables_of_pods(
-        &self,
-        cluster: &Cluster,
-        set: &str,
-    ) -> Result<Vec<Vec<PropertyLine>>, InjectionRefusal> {
-        let mut by_template = BTreeMap::new();
-        let mut add = |pod: Pod| {
-            let is_of_set = pod.metadata.controlling_owner().is_some_and(|owner| owner.name == set);
-            if is_of_set && by_template.len() < MAX_TEMPLATES {
-                by_template.entry(pod.metadata.labels.revision).or_insert(pod.metadata.name);
-            }
-        };
-        self.list_pods(cluster, &mut add).await?;
-
-        let mut variables = Vec::new();
-        for name in by_template.values() {
-            (self.count_read)()?;
-            let pod = match whole_stateful_set::read_pod(self.api, self.namespace, name).await {
-                Err(error) if error.is_not_found() => None,
-                result => result.map_err(|error| unreadable(format!("pod {name}"), &error))?,
-            };
-            variables.extend(pod.map(|pod| within_limit(variable_lines(&pod, cluster), &[])));
-        }
-        Ok(variables)
     }
 }
 
@@ -158,15 +93,12 @@ pub(super) fn unreadable(object: impl Display, error: &dyn std::error::Error) ->
     InjectionRefusal::new(Reason::SettingsUnreadable, format!("{object} cannot be read: {}", error_chain(error)))
 }
 
-/// Omits the lines that exceed [`MAX_VARIABLE_BYTES`]. Those for records have that room for themselves, with the
-/// `announced` variables, which may be misspelt.
-fn within_limit(mut lines: Vec<PropertyLine>, announced: &[&str]) -> Vec<PropertyLine> {
+/// Omits the lines that exceed [`MAX_VARIABLE_BYTES`]. Those for records have that room for themselves.
+fn within_limit(mut lines: Vec<PropertyLine>) -> Vec<PropertyLine> {
     let mut for_records = MAX_VARIABLE_BYTES;
     let mut for_others = MAX_VARIABLE_BYTES;
     lines.retain(|line| {
-        let is_announced =
-            matches!(&line.origin, PropertyOrigin::Environment(name) if announced.contains(&name.as_str()));
-        let room = if is_announced || decides_fate_of_records(&line.key) { &mut for_records } else { &mut for_others };
+        let room = if decides_fate_of_records(&line.key) { &mut for_records } else { &mut for_others };
         let Some(left) = room.checked_sub(line.key.len() + line.value.len()) else { return false };
         *room = left;
         true

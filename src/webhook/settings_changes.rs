@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PoolVariables};
+use crate::cluster::{Cluster, ClusterIdentity, IDENTITY_KEY, PodLines};
 use crate::inject::{AdmissionRequest, InjectionPlan, PlanResult, check_new_topics};
 use crate::kubernetes::{
     ACCEPT_ANNOTATION, ApiClient, ApiResource, CLUSTER_ANNOTATION, REVISION_ANNOTATION, SETTINGS_KEY, annotation,
@@ -16,7 +16,7 @@ use crate::kubernetes::{
 };
 use crate::manifest::InjectionRefusal;
 use crate::state::{ConfigMapData, STATE_CONFIG_MAP, StateRecord};
-use crate::validation::{PoolPast, ProposedChange, RunningRevisions, StoredObjects, VariableChange};
+use crate::validation::{FormerAgents, ProposedChange, RunningRevisions, StoredObjects, VariableChange};
 use crate::webhook::pool_reader::{PoolReader, has_claim, unreadable};
 use crate::webhook::state_keeper::COPY_INTERVAL;
 use crate::workloads::{Pod, StatefulSet};
@@ -45,44 +45,33 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
     }
 
     /// Checks the variables of a StatefulSet beside those of the other pools, and returns the warnings.
-    pub(crate) async fn check_variables(
-        &self,
-        cluster: &Cluster,
-        config_map: &str,
-    ) -> Result<Vec<String>, InjectionRefusal> {
+    pub(crate) async fn check_variables(&self, cluster: &Cluster) -> Result<Vec<String>, InjectionRefusal> {
         let Some(change) = VariableChange::of(self.request, cluster) else { return Ok(Vec::new()) };
-        let other_pools = cluster.pools.iter().filter(|pool| pool.stateful_set != change.pool.stateful_set);
-        if cluster.pools.len() == 1 || !change.needs_other_pools() {
-            return change.check(&PoolVariables::new(), &Value::Null, PoolPast::Unknown);
+        if self.is_reinstallation(&change, cluster).await {
+            return Ok(Vec::new());
+        }
+        if let Some(changed) = change.changed_retention() {
+            self.former_agents(cluster).await?.check(&[changed])?;
         }
 
-        let config_map = self.read(config_map).await?;
-        let past = self.past_of(&change, cluster).await?;
-        let own = validation::pool_variables(&self.request.object, &config_map, cluster);
-        let mut others = validation::announced_pools(other_pools.clone(), Some(&own), &config_map, cluster);
-        if others.is_empty() {
-            let count = if past == PoolPast::Nothing { usize::MAX } else { MAX_COMPARED_POOLS };
-            let names = other_pools.map(|pool| pool.stateful_set.as_str()).take(count).collect();
-            others = self.pools().variables(names, cluster, [&config_map; 2]).await?;
+        let mut others = PodLines::new();
+        if change.needs_other_pools() {
+            let pools = cluster.pools.iter().filter(|pool| pool.stateful_set != change.pool.stateful_set);
+            others = self.pools().variables(pools.take(MAX_COMPARED_POOLS).collect(), cluster).await?;
         }
-        change.check(&others, &config_map, past)
+        change.check(others)
     }
 
-    async fn past_of(&self, change: &VariableChange<'_>, cluster: &Cluster) -> Result<PoolPast, InjectionRefusal> {
+    /// A pool that has run must start again with the variables that it had.
+    async fn is_reinstallation(&self, change: &VariableChange<'_>, cluster: &Cluster) -> bool {
         if !self.request.old_object.is_null() || !cluster.is_formed() {
-            return Ok(PoolPast::Unknown);
+            return false;
         }
-
-        let names = BTreeSet::from_iter(change.pool.pods().map(|pod| pod.to_string()));
-        if !has_claim(self.api, &self.request.namespace, |claim| change.is_claim_of(claim, &names))
-            .await
-            .unwrap_or(false)
-        {
-            return Ok(PoolPast::Nothing);
-        }
-        let mut has_pod = false;
-        self.pools().list_pods(cluster, &mut |pod| has_pod |= names.contains(&pod.metadata.name)).await?;
-        Ok(if has_pod { PoolPast::Pods } else { PoolPast::Claims })
+        let pods = BTreeSet::from_iter(change.pool.pods().map(|pod| pod.to_string()));
+        cluster.pools.len() == 1
+            || has_claim(self.api, &self.request.namespace, |claim| change.is_claim_of(claim, &pods))
+                .await
+                .unwrap_or(false)
     }
 
     /// A StatefulSet that names another ConfigMap changes its settings, so these get the checks of such a change.
@@ -114,19 +103,20 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let parsed = cluster::parse_settings(SETTINGS_KEY, stored.as_bytes()).ok();
         let Some(cluster) = parsed.or_else(|| cluster::parse_known_settings(stored.as_bytes())) else {
             // A refusal would also keep out the change that corrects them.
-            let message = "the former settings cannot be read, so this change was not checked; compare retention and \
-                           clusterId yourself. init still guards the disks";
+            let message = "the former settings cannot be read, so this change was not checked; compare the \
+                           clusterId yourself. init still guards the disks and the retention";
             return Ok(vec![Reason::ChangeNeedsCare.with_message(message)]);
         };
         if !after.is_null() {
             let now = manifest::parse_settings(after)?;
-            let variables = self.pools().variables_for_change(&cluster, &now, [before, after]).await?;
+            let variables = self.pools().variables_for_change(&cluster, &now).await?;
             let change = ProposedChange {
                 before: &cluster,
                 now: &now,
                 config_maps: [before, after],
                 namespace,
                 variables: &variables,
+                time: SystemTime::now(),
             };
             warnings = validation::review_change(change, self).await?;
         }
@@ -187,6 +177,12 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> StoredObjects for SettingsChange<'
         };
         self.pools().list_pods(cluster, &mut add).await?;
         Ok(running)
+    }
+
+    async fn former_agents(&self, cluster: &Cluster) -> Result<FormerAgents, InjectionRefusal> {
+        let mut former = FormerAgents::default();
+        self.pools().list_pods(cluster, &mut |pod| former.add(&pod, cluster)).await?;
+        Ok(former)
     }
 
     async fn identity(&self, name: &str) -> Result<Option<ClusterIdentity>, InjectionRefusal> {

@@ -1,10 +1,10 @@
-//! Reads a StatefulSet with its pod template, or one of its pods, within the webhook's memory.
+//! Reads a StatefulSet with its pod template within the webhook's memory.
 //!
 //! This file does I/O.
 
 use serde_json::Value;
 
-use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult, ResourcePath};
+use crate::kubernetes::{ApiClient, ApiError, ApiResource, ApiResult};
 use crate::webhook::memory_estimate;
 
 /// The memory of the one object that is parsed at a time (`MAX_OBJECT_BYTES`), for a StatefulSet and a copy of its pod.
@@ -12,15 +12,7 @@ const MAX_MEMORY: usize = 6 * 1024 * 1024;
 
 /// `None` if it is too large. The caller must drop the result before it waits again.
 pub(crate) async fn read(api: &ApiClient, namespace: &str, name: &str) -> ApiResult<Option<Value>> {
-    read_object(api, &ApiResource::STATEFUL_SETS.named(namespace, name)?).await
-}
-
-pub(crate) async fn read_pod(api: &ApiClient, namespace: &str, name: &str) -> ApiResult<Option<Value>> {
-    read_object(api, &ApiResource::PODS.named(namespace, name)?).await
-}
-
-async fn read_object(api: &ApiClient, path: &ResourcePath) -> ApiResult<Option<Value>> {
-    let text = api.get_text(path).await?;
+    let text = api.get_text(&ApiResource::STATEFUL_SETS.named(namespace, name)?).await?;
     if memory_estimate::estimate_json(text.as_bytes()) > MAX_MEMORY {
         return Ok(None);
     }

@@ -140,6 +140,7 @@ impl<'a> ChangingCluster<'a> {
             namespace: "default",
             is_of_chart: false,
             variables: &[].into(),
+            time: std::time::SystemTime::now(),
         }
         .findings();
         let claim = format!("the rules {} {edits:?}", if is_admitted { "admit" } else { "refuse" });

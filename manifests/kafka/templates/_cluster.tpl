@@ -24,6 +24,7 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
     {{- end }}
   {{- end }}
   {{- if not $settings.topics }}{{ $_ := unset $settings "topics" }}{{ end }}
+  {{- if not $settings.approvals }}{{ $_ := unset $settings "approvals" }}{{ end }}
   {{- if .Values.scramSecret }}
     {{- if $settings.scramUsersFolder }}{{ fail "scramSecret and settings.scramUsersFolder are both set; want one of them" }}{{ end }}
     {{- $_ := set $settings "scramUsersFolder" "/etc/scram-users" }}

@@ -17,23 +17,6 @@
   {{- toJson $pools }}
 {{- end }}
 
-{{- /* The webhook judges new settings before it sees the new StatefulSets. These annotations tell it which variables for records the pools will have. */ -}}
-{{- define "kraftlet.kafka.retentionVariables" }}
-  {{- $entries := list }}
-  {{- $values := dict }}
-  {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
-    {{- range .env }}
-      {{- if regexMatch "^KAFKA_(CFG_)?(LOG_(RETENTION|LOCAL_RETENTION|CLEAN|FLUSH)|OFFSETS_RETENTION|MIN_INSYNC|UNCLEAN_LEADER|[A-Z_]*(REPLICATION_FACTOR|MIN_ISR)$)" .name }}
-        {{- $entries = append $entries (printf "%s/%s" $pool.statefulSet .name) }}
-        {{- $_ := set $values (last $entries) .value }}
-      {{- end }}
-    {{- end }}
-  {{- end }}
-  {{- if $entries }}
-    {{- dict "kraftlet.dev/retention-variables" (join "," $entries) "kraftlet.dev/retention-values" (toJson $values) | toYaml }}
-  {{- end }}
-{{- end }}
-
 {{- /* `resources`, `cpu` and `memory` of the values or of a pool, as the resources of a container in JSON. */ -}}
 {{- define "kraftlet.kafka.resources" }}
   {{- $resources := include "kraftlet.kafka.withoutNulls" .resources | fromJson }}

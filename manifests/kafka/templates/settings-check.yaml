@@ -15,9 +15,6 @@ metadata:
     kraftlet.dev/replaces: {{ include "kraftlet.kafka.configMap" . | quote }}
     kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
-    {{- with include "kraftlet.kafka.retentionVariables" . }}
-    {{- . | nindent 4 }}
-    {{- end }}
     {{- if .Values.stopped }}
     kraftlet.dev/stopped: "true"
     {{- end }}

@@ -13,9 +13,6 @@ metadata:
     kraftlet.dev/settings-revision: {{ include "kraftlet.kafka.revisions" . | quote }}
     # By this, the webhook tells a second cluster in the release from a new name for the first.
     kraftlet.dev/chart: {{ .Release.Name }}/{{ .Chart.Name }}
-    {{- with include "kraftlet.kafka.retentionVariables" . }}
-    {{- . | nindent 4 }}
-    {{- end }}
     {{- if .Values.stopped }}
     kraftlet.dev/stopped: "true"
     {{- end }}

@@ -111,9 +111,10 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Follow the message, or accept this reason. See [Rights](rules.md#acls-of-applications).
     OtherClientsAffected,
 
-    /// With `allow.everyone.if.no.acl.found`, a change removes the last ACL of a topic or a group, which opens it to all.
+    /// With `allow.everyone.if.no.acl.found`, a change removes the last ACL of a topic or a group, which would open it to all.
+    /// The webhook warns. It refuses the change only while a controller has an agent of 0.10.0.
     ///
-    /// Leave an entry for it, or accept this reason in the same change. See [Rights](rules.md#acls-of-applications).
+    /// Leave an entry for it, or [approve the change](approvals.md#the-last-acl-of-a-resource).
     ResourceOpenedToAll,
 
     /// The agent of the leader has granted or withdrawn rights of `clients.allow`.

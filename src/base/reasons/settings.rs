@@ -127,11 +127,10 @@ macro_rules! settings { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Move them to `properties.all`, or to the role of the pool. Of two lines for one value, remove one. Correct the key.
     PropertiesUnused,
 
-    /// A change or a start would delete records: the line of a retention is gone, a new pool lacks it, or it gets shorter before
-    /// a pool's own variable counts.
+    /// A change shortens a retention, which deletes records. The webhook warns, and the agents hold the change back. The webhook
+    /// refuses it only while a broker has an agent of 0.10.0.
     ///
-    /// Write the line that the message shows, or roll out the variable first. See [what the webhook](kafka-configuration.md#what-the-webhook-checks)
-    /// and [`init` check](kafka-configuration.md#what-init-checks).
+    /// Restore the longer value, or [approve the change](approvals.md).
     RetentionDropped,
 
     /// The percentage at which certificates are renewed is out of range.

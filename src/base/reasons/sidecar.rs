@@ -145,9 +145,10 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     PropertiesChanged,
 
-    /// A property that needs no restart has changed in the settings, and Kafka does not use the new value.
+    /// A property that needs no restart has changed in the settings, and Kafka does not use the new value. Or a shorter
+    /// retention waits for its approval, or a property for records has no effect.
     ///
-    /// Follow the message. See [Changes without a restart](kafka-configuration.md#changes-without-a-restart).
+    /// Follow the message. See [Changes without a restart](kafka-configuration.md#changes-without-a-restart) and [Approvals](approvals.md).
     PropertyNotApplied,
 
     /// The agent has created or changed declared topics, or has set or deleted SCRAM logins.
@@ -155,9 +156,11 @@ macro_rules! sidecar { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     DeclarationApplied,
 
-    /// A topic differs from its entry in `topics`, or a SCRAM login from its key in the Secret.
+    /// A topic differs from its entry in `topics`, or a SCRAM login from its key in the Secret. Or a resource that has lost its
+    /// last ACL stays closed until an approval opens it.
     ///
-    /// Wait two minutes after a change. If it lasts, follow the message. See [Declared topics and users](declarations.md).
+    /// Wait two minutes after a change. If it lasts, follow the message. See [Declared topics and users](declarations.md) and
+    /// [Approvals](approvals.md).
     DeclarationNotApplied,
 
     /// A dynamic config overrides a line of `server.properties` with another value.

@@ -5,12 +5,12 @@
 //! | message | without names |
 //! |---|---|
 //! | `2 partitions (orders-0, orders-1)`, from [`named`] | `2 partitions` |
-//! | `User:billing`, `--topic orders` | `User:NAME`, `--topic NAME` |
+//! | `User:billing`, `--topic orders`, `topic/orders` | `User:NAME`, `--topic NAME`, `topic/NAME` |
 
 use std::fmt;
 
 const NOUNS: [&str; 6] = ["partition", "partitions", "topic", "topics", "principal", "principals"];
-const PREFIXES: [&str; 3] = ["User:", "--topic ", "--user "];
+const PREFIXES: [&str; 5] = ["User:", "--topic ", "--user ", "acl/", "topic/"];
 
 /// A quotation mark ends a string of JSON, and an ellipsis a truncated text.
 const ENDS_OF_LIST: [char; 4] = [')', '…', '"', '\n'];

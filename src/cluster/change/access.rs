@@ -7,7 +7,7 @@ use crate::base::{Finding, Reason};
 use crate::cluster::access_rules::{
     ALLOW_EVERYONE_KEY, describe_anonymous, is_open_without_acls, listeners_of_anonymous_super_users,
 };
-use crate::cluster::change::pool_lines::pool_properties;
+use crate::cluster::change::records::pool_properties;
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
 use crate::cluster::client_rights::{RightEntry, RightKind};
 use crate::cluster::denied_clients::needs_acls;
@@ -82,10 +82,10 @@ fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
     remaining.extend(resources_with_acls(before, |entry| entry.keeps_acls));
     let (kind, pattern) = first_uncovered(&resources_with_acls(before, |_| true), &remaining)?;
     let message = format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the {kind} {pattern:?} is open to all once it has no ACL, also to a removed \
-         client. To keep it closed, leave an entry for it, such as one for an administrator"
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the removal of its last ACL opens the {kind} {pattern:?} to all. The agents \
+         withdraw the ACL, but keep the {kind} closed until you add the approval that `kubectl kraftlet status` prints"
     );
-    Some(Finding::refusal(Reason::ResourceOpenedToAll, message))
+    Some(Finding::warning(Reason::ResourceOpenedToAll, message))
 }
 
 /// Whether a pool of brokers admits everybody to resources without ACLs, by the settings or by a variable.
@@ -94,8 +94,12 @@ fn is_open(update: SettingsUpdate<'_>, cluster: &Cluster) -> bool {
     pools.any(|pool| is_open_without_acls(cluster, &pool_properties(cluster, pool, update.variables_of(pool)).lines))
 }
 
-/// Without an authorizer, every client could do everything before.
 fn anonymous_super_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<Finding> {
+    makes_anonymous_a_super_user(before, now)
+}
+
+/// The refusal of that. Without an authorizer, every client could do everything before.
+pub(crate) fn makes_anonymous_a_super_user(before: &Cluster, now: &Cluster) -> Option<Finding> {
     let known = Vec::from_iter(listeners_of_anonymous_super_users(before).map(|listener| &listener.name));
     let listener = listeners_of_anonymous_super_users(now).find(|listener| !known.contains(&&listener.name))?;
     (before.authorizer != Authorizer::None)

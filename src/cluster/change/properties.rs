@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::{Finding, Reason};
-use crate::cluster::change::pool_lines::pool_properties;
+use crate::cluster::change::records::pool_properties;
 use crate::cluster::change::update::{SettingsUpdate, without_effect};
 use crate::cluster::change::{notices, records};
 use crate::cluster::live_properties::live_keys;

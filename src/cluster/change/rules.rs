@@ -50,6 +50,12 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         check: Some(topics::check),
     },
     ChangeRule {
+        keys: &["approvals[]"],
+        kind: ChangeKind::AtOnce,
+        note: "The agents apply [the approved changes](approvals.md).",
+        check: None,
+    },
+    ChangeRule {
         keys: &["scramUsersFolder"],
         kind: ChangeKind::AtOnce,
         note: "The agents [read the folder](declarations.md#scram-users) once their pods have its mount.",
@@ -91,7 +97,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
         keys: &["properties"],
         kind: ChangeKind::Restart,
         note: "[Defaults for topics change at once](kafka-configuration.md#changes-without-a-restart), and \
-               [harmful changes are refused](kafka-configuration.md#what-the-webhook-checks). Kafka keeps the \
+               a shorter retention needs [an approval](approvals.md). Kafka keeps the \
                values with which it has created its internal topics. Old and new nodes must accept each other's \
                passwords and ciphers.",
         check: Some(properties::check),

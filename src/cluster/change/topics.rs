@@ -4,22 +4,27 @@ use std::collections::BTreeMap;
 
 use crate::base::reporting::quoted;
 use crate::base::{Finding, Reason};
+use crate::cluster::approvals::{Approvals, HeldChange};
+use crate::cluster::change::records::pool_retention;
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
-use crate::cluster::declared_topics::{DeclaredTopic, topic_keeps_less};
+use crate::cluster::declared_topics::DeclaredTopic;
 use crate::cluster::model::Cluster;
+use crate::cluster::topic_retention::{TopicChange, describe_topic_change};
 
 /// All refusals are in one message.
 const MAX_REFUSALS: usize = 5;
 
-/// The entries of `now` that Kafka would refuse, apart from those that are `before` too.
+/// The entries of `now` that Kafka would refuse, or that have a retention in seconds, apart from those that are `before` too.
 pub fn topic_refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     let brokers: usize = now.pools.iter().filter(|pool| pool.roles.is_broker()).map(|pool| pool.ordinals().len()).sum();
-    let refusal = |(_, new): (_, &DeclaredTopic)| {
+    let refusal = |(old, new): (Option<&DeclaredTopic>, &DeclaredTopic)| {
         let replicas = new.settings.replication_factor.and_then(|count| usize::try_from(count).ok());
         let too_many = replicas.filter(|count| *count > brokers);
         let too_many =
             too_many.map(|count| format!("replicationFactor is {count}; want at most the {brokers} brokers"));
-        let defect = new.defect.clone().or(too_many)?;
+        let known = old.and_then(|old| old.settings.retention_in_seconds());
+        let in_seconds = new.settings.retention_in_seconds().filter(|message| Some(message) != known.as_ref());
+        let defect = new.defect.clone().or(too_many).or(in_seconds)?;
         Some(Finding::refusal(Reason::SettingsInvalid, format!("topics: {}: {defect}", quoted(&new.settings.name))))
     };
     let mut refusals = Vec::from_iter(changed_entries(before, now).filter_map(refusal).take(MAX_REFUSALS));
@@ -27,18 +32,29 @@ pub fn topic_refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     refusals
 }
 
-pub(super) fn check(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Vec<Finding> {
+pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
+    let SettingsUpdate { before, now, .. } = update;
+    let brokers = now.pools.iter().filter(|pool| pool.roles.is_broker());
+    let mut defaults = Vec::from_iter(brokers.map(|pool| pool_retention(now, pool, update.variables_of(pool))));
+    defaults.dedup();
+
     let mut deletions = Vec::new();
     let mut ineffective = Vec::new();
     for (old, new) in changed_entries(Some(before), now) {
         let Some(old) = old.map(|old| &old.settings) else { continue };
         let new = &new.settings;
-        for (key, value) in &new.config {
-            if let Some(former) = old.config.get(key).filter(|former| topic_keeps_less(key, value, former)) {
-                let message =
-                    format!("topics: {}: {key} changes from {former} to {value}, which DELETES records", new.name);
-                deletions.push(needs_care(&message));
-            }
+        let change = TopicChange { topic: &new.name, from: &old.config, to: &new.config, defaults: &defaults };
+        if let Some(held) = change.held() {
+            let steps = describe_topic_change(&held, &defaults);
+            let problem = format!("topics: {}: the change of {steps} deletes records", new.name);
+            deletions.push(Finding::warning(Reason::RetentionDropped, with_approval(update, &problem, &held)));
+        }
+        if let Some((from, to)) = old.partitions.zip(new.partitions).filter(|(from, to)| from < to)
+            && let Some(held) = change.held_partitions(usize::try_from(from).unwrap_or_default(), to)
+        {
+            let problem =
+                format!("topics: {}: if this compacted topic has records, more partitions move its keys", new.name);
+            deletions.push(needs_care(&with_approval(update, &problem, &held)));
         }
 
         let has_fewer = new.partitions.zip(old.partitions).is_some_and(|(new, old)| new < old);
@@ -48,6 +64,16 @@ pub(super) fn check(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> V
         }
     }
     [topic_refusals(Some(before), now), deletions, ineffective].concat()
+}
+
+/// Only the agents know whether an approval was used, so no entry of the stored settings is printed again.
+fn with_approval(update: SettingsUpdate<'_>, problem: &str, held: &HeldChange) -> String {
+    let approvals = Approvals { entries: &update.now.approvals, now: update.time };
+    if !approvals.of(held, |_| false).is_empty() {
+        return format!("{problem}. The settings approve that, unless their approval was used before");
+    }
+    let may_be_used = |id: &str| update.before.approvals.iter().any(|approval| approval.id() == id);
+    approvals.request(&format!("{problem}. The agents hold it back"), held, may_be_used)
 }
 
 /// Each with the entry of that name in `before`.

@@ -1,9 +1,9 @@
 //! Two versions of the settings, and the connections between their nodes during a rolling restart.
 
-use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use crate::base::{Finding, Reason};
-use crate::cluster::image::profile::ImageProfile;
+use crate::cluster::dead_lines::PodLines;
 use crate::cluster::listener::Listener;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::cluster::pool::Pool;
@@ -18,23 +18,9 @@ pub struct SettingsUpdate<'a> {
     pub namespace: &'a str,
     /// Whether the same commit changes the StatefulSets.
     pub is_of_chart: bool,
-    pub variables: &'a PoolVariables,
-}
-
-/// The properties from the variables of each stored StatefulSet, and of each new one of the chart, by its name. Those of a missing one are unknown.
-pub type PoolVariables = BTreeMap<String, VariableLines>;
-
-#[derive(Debug, Default)]
-pub struct VariableLines {
-    pub stored: Vec<PropertyLine>,
-    /// Those for records after the same commit.
-    pub next: Vec<PropertyLine>,
-    /// During a rollout: those of each earlier template that pods may still have.
-    pub outdated: Vec<Vec<PropertyLine>>,
-    /// `None` if the StatefulSet does not exist.
-    pub profile: Option<ImageProfile>,
-    pub has_pods: bool,
-    pub is_available: bool,
+    /// The variables of the stored StatefulSets.
+    pub variables: &'a PodLines,
+    pub time: SystemTime,
 }
 
 /// What a node connects to another one for.
@@ -62,7 +48,7 @@ impl<'a> SettingsUpdate<'a> {
     }
 
     pub(super) fn variables_of(self, pool: &Pool) -> &'a [PropertyLine] {
-        self.variables.get(&pool.stateful_set).map(|lines| lines.stored.as_slice()).unwrap_or_default()
+        self.variables.get(&pool.stateful_set).map_or_default(Vec::as_slice)
     }
 
     /// The first node of each kept pool. Templates differ for it if they differ for the others.

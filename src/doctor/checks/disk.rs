@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::{HasReason, Reason};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, DoctorSeverity, NextCommand};
-use crate::health::{MIN_FREE_BYTES, MIN_FREE_INODES};
+use crate::health::{MIN_FREE_BYTES, MIN_FREE_INODES, Snapshot};
 use crate::storage::{
     DesiredStorage, DirectoryAccess, LogDirState, LogDirStatus, ObservedLogDir, ObservedStorage, StorageCheck,
 };
@@ -33,6 +33,19 @@ pub(crate) fn evaluate(
         }
     }
     findings
+}
+
+/// Shows beside each full disk what the agents do not apply, because a shorter retention may wait for its approval.
+pub(crate) fn add_held_changes(findings: &mut [DoctorFinding], snapshots: &[&Snapshot]) {
+    let is_full = |one: &&mut DoctorFinding| one.reason == Reason::DiskFull || one.reason == Reason::LogDirNearlyFull;
+    for finding in findings.iter_mut().filter(is_full) {
+        let of_pod = snapshots.iter().filter(|snapshot| finding.pod() == Some(snapshot.node.pod.as_str()));
+        let of_broker = of_pod.flat_map(|one| &one.conditions).filter(|one| one.reason == Reason::PropertyNotApplied);
+        let of_topics = snapshots.iter().flat_map(|one| &one.conditions);
+        let of_topics = of_topics.filter(|one| one.reason == Reason::DeclarationNotApplied);
+        let messages = Vec::from_iter(of_broker.chain(of_topics).map(|condition| &condition.message));
+        *finding = finding.clone().with_evidence_lines(messages);
+    }
 }
 
 fn evaluate_log_dir(log_dir: &CheckedObject, mut check: StorageCheck<'_>, dir: &ObservedLogDir) -> Vec<DoctorFinding> {

@@ -5,6 +5,9 @@
 //!
 //! `config_names.tsv` and `dynamic_keys.tsv` are generated from each release: `cargo run -p kraftlet-e2e --bin golden`.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use crate::kafka::version::KafkaVersion;
 
 /// What a release of Kafka does with a line of `server.properties`.
@@ -51,6 +54,15 @@ pub struct ConfigKey {
 }
 
 const TABLE: &str = include_str!("config_names.tsv");
+
+/// The definitions of each name in [`TABLE`].
+static DEFINITIONS: LazyLock<BTreeMap<&str, Vec<ConfigKey>>> = LazyLock::new(|| {
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for key in TABLE.lines().map(parse_definition) {
+        by_name.entry(key.name).or_default().push(key);
+    }
+    by_name
+});
 
 /// The keys with the update mode `cluster-wide` (`DynamicBrokerConfig`), each with `since` and `until` as in [`ConfigKey`].
 const DYNAMIC_TABLE: &str = include_str!("dynamic_keys.tsv");
@@ -155,13 +167,6 @@ pub fn is_key_of_any_release(key: &str) -> bool {
     definitions(key).next().is_some()
 }
 
-/// Whether some release may read this key. Unlike [`config_line_effect`], it looks for no similar one.
-pub fn may_read_key(key: &str) -> bool {
-    key.starts_with("listener.name.")
-        || READ_ELSEWHERE.iter().any(|prefix| key.starts_with(prefix))
-        || is_key_of_any_release(key)
-}
-
 /// The definition of a key, which may have the prefix of a listener and that of a SASL mechanism.
 pub fn config_key(version: KafkaVersion, key: &str) -> Option<ConfigKey> {
     let defined = |name| definitions(name).find(|key| key.is_defined_in(version));
@@ -211,10 +216,8 @@ fn effect_of_other_key(key: &str) -> ConfigLineEffect {
     if key.starts_with("log.") { ConfigLineEffect::UnknownLogKey } else { ConfigLineEffect::Unknown }
 }
 
-/// Each line of `server.properties` is looked up, so most lines of the table are not split.
 fn definitions(name: &str) -> impl DoubleEndedIterator<Item = ConfigKey> {
-    let is_of_name = move |line: &&str| line.strip_prefix(name).is_some_and(|rest| rest.starts_with('\t'));
-    TABLE.lines().filter(is_of_name).map(parse_definition)
+    DEFINITIONS.get(name).into_iter().flatten().copied()
 }
 
 fn parse_definition(line: &'static str) -> ConfigKey {
@@ -280,14 +283,29 @@ fn most_similar_key(version: KafkaVersion, name: &str) -> Option<&'static str> {
         8..24 => 2,
         24.. => 3,
     };
-    let distance = |key: &str| {
-        // Comparing lengths first is cheap: a name may have up to a megabyte.
-        let is_close = key.len().abs_diff(name.len()) <= max_distance;
-        is_close.then(|| strsim::osa_distance(&name.to_lowercase(), key)).filter(|distance| *distance <= max_distance)
-    };
-    let topic_key = supported_keys(version).find(|key| key.name.strip_prefix("log.") == Some(name));
-    let similar = supported_keys(version).filter_map(|key| Some((distance(key.name)?, key.name)));
-    topic_key.map(|key| key.name).or_else(|| similar.min().map(|(_, key)| key))
+    let is_defined = |key: &&str| definitions(key).any(|key| key.is_defined_in(version));
+    let topic_key = DEFINITIONS.get_key_value(format!("log.{name}").as_str()).map(|(key, _)| *key);
+
+    // A name may have up to a megabyte, and settings thousands of names. So the cheap comparisons come first.
+    let lower_case = name.to_lowercase();
+    let candidates = DEFINITIONS.keys().copied().filter(|key| key.len().abs_diff(name.len()) <= max_distance);
+    let candidates = candidates.filter(|key| surplus_bytes(&lower_case, key) <= max_distance).filter(is_defined);
+    let similar = candidates.map(|key| (strsim::osa_distance(&lower_case, key), key));
+    let nearest = similar.filter(|(distance, _)| *distance <= max_distance).min();
+    topic_key.filter(is_defined).or(nearest.map(|(_, key)| key))
+}
+
+/// How many bytes of `key` are missing in `name`, in any order. The edit distance is at least this.
+fn surplus_bytes(name: &str, key: &str) -> usize {
+    let mut counts = [0_i16; 256];
+    for (text, step) in [(key, 1), (name, -1)] {
+        for byte in text.bytes() {
+            if let Some(count) = counts.get_mut(usize::from(byte)) {
+                *count += step;
+            }
+        }
+    }
+    counts.into_iter().map(|count| usize::try_from(count).unwrap_or(0)).sum()
 }
 
 #[cfg(test)]

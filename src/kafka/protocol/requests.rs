@@ -107,6 +107,7 @@ impl ErrorCode {
     pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
     pub const TOPIC_ALREADY_EXISTS: Self = Self(36);
     pub const INVALID_REPLICA_ASSIGNMENT: Self = Self(39);
+    pub const INVALID_CONFIG: Self = Self(40);
     pub const NOT_CONTROLLER: Self = Self(41);
     pub const POLICY_VIOLATION: Self = Self(44);
     pub const SASL_AUTHENTICATION_FAILED: Self = Self(58);

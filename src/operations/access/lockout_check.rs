@@ -73,7 +73,13 @@ mod tests {
             let settings = parse_settings("cluster.yaml", text.as_bytes()).unwrap();
             let revision = settings.rights.revision();
             let mut snapshot = full_snapshot();
-            snapshot.rights = Some(RightsSnapshot { revision, in_force: true, taken_over: None, has_no_acls });
+            snapshot.rights = Some(RightsSnapshot {
+                revision,
+                in_force: true,
+                taken_over: None,
+                has_no_acls,
+                denies_by_default: true,
+            });
             assert_eq!(check_lockout(&settings, &[&snapshot], clients).is_some(), want, "{more} {has_no_acls}");
         }
     }

@@ -16,6 +16,7 @@ mod revocation_report;
 mod selection;
 mod node_files;
 mod right_acls;
+mod closed_resources;
 mod rights_plan;
 mod rights_progress;
 mod agent;

@@ -1,14 +1,19 @@
 //! The message for each difference between a topic and its entry, with the cure.
 
 use crate::base::reporting::named;
-use crate::cluster::{ConfigTool, topic_keeps_less};
-use crate::operations::declarations::topic_plan::{TopicDifference, may_keep_less};
+use crate::cluster::{Approvals, ConfigTool};
+use crate::operations::declarations::topic_plan::{ObservedTopic, TopicDifference};
 
 const MOVE_REPLICAS: &str = "docs/how-to/topics-and-companions.md#raise-the-replication-factor";
 
-const DELETES: &str = ", which can DELETE records";
-
-pub(super) fn describe(topic: &str, difference: &TopicDifference, tool: &ConfigTool) -> String {
+pub(super) fn describe(
+    topic: &str,
+    found: &ObservedTopic,
+    difference: &TopicDifference,
+    tool: &ConfigTool,
+    approvals: Approvals<'_>,
+) -> String {
+    let subject = named("topic", topic);
     let text = match difference {
         TopicDifference::MorePartitions { found, declared } => format!(
             "it has {found} partitions, and Kafka removes none. Declare {found}, or copy the records to a new topic with {declared}"
@@ -17,23 +22,27 @@ pub(super) fn describe(topic: &str, difference: &TopicDifference, tool: &ConfigT
             "its replication factor is {found}, not {declared}. Declare {found}, or move its replicas: {MOVE_REPLICAS}"
         ),
         TopicDifference::OtherValue { key, found, declared } => {
-            let keeps_less =
-                found.as_ref().map_or(may_keep_less(key, declared), |found| topic_keeps_less(key, declared, found));
-            let warning = if keeps_less { DELETES } else { "" };
             let found = found.as_deref().unwrap_or("the brokers' default");
             let command = tool.alter_topic(topic, key, Some(declared));
             format!(
-                "{key} stays {found}, and is declared as {declared}. Correct the entry, or apply it{warning}, in Kafka's container: {command}"
+                "{key} stays {found}, and is declared as {declared}. Correct the entry, or apply it in Kafka's container: {command}"
             )
         }
-        TopicDifference::KeptValue { key, found } => format!(
-            "{key} stays {found}, because the brokers' default keeps less. Declare {found} again, or return to the default{DELETES}, in Kafka's container: {}",
-            tool.alter_topic(topic, key, None)
-        ),
-        TopicDifference::DefaultsUnknown => {
-            "its configs wait until all brokers have reported their default retention. Start the brokers that are down"
-                .to_owned()
+        TopicDifference::ShorterRetention { change, description } => {
+            let problem = format!(
+                "{subject}: the change of {description} deletes records, so the topic keeps its longer retention. To cancel \
+                 the change, declare the old value"
+            );
+            return approvals.request(&problem, change, |id| found.has_used(id));
+        }
+        TopicDifference::MovedKeys(change) => {
+            let problem = format!(
+                "{subject}: the change of {} waits, because the topic is compacted and has records. Most keys would move, and \
+                 keep their old values for ever. To cancel the change, declare the old number",
+                change.describe()
+            );
+            return approvals.request(&problem, change, |_| false);
         }
     };
-    format!("{}: {text}", named("topic", topic))
+    format!("{subject}: {text}")
 }

@@ -1,39 +1,43 @@
 //! Decides what to write to a declared topic that exists.
 //!
-//! **A write keeps less only if a declared value has changed, and the topic still has the former one.** A value that has
-//! left the settings does not count, because the webhook could not warn of its change.
-//!
 //! | the entry's value is | the agent |
 //! |---|---|
 //! | the topic's | records it |
-//! | the record's, and not the topic's | reports the difference |
-//! | new or changed | writes and records it. If the rule above forbids that, it only records it |
-//! | removed | deletes the topic's value if that is the record's, and if no broker's default keeps less |
+//! | the record's, and not the topic's | reports it as changed by hand |
+//! | new or changed | writes and records it |
+//! | removed | deletes the topic's value if that is the record's |
+//!
+//! **A write that shortens the retention waits for an approval.** An approval also replaces a value that was changed by hand.
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{CLEANUP_POLICY, REMOTE_STORAGE, TopicSettings, is_retention, is_same_value, topic_keeps_less};
-use crate::kafka;
+use crate::cluster::{
+    Approvals, HeldChange, Retention, TopicChange, TopicSettings, describe_topic_change, is_same_value,
+};
 use crate::kafka::{ConfigValues, TopicPartitionInfo};
-use crate::operations::declarations::topic_record::LEFT;
+use crate::operations::declarations::topic_record::{APPROVAL_PREFIX, HELD_PREFIX};
 
 #[derive(Debug, Clone, Default)]
 pub struct ObservedTopic {
     pub partitions: Vec<TopicPartitionInfo>,
-    /// The topic's own, for the keys of entry and record.
+    /// The topic's own, for the keys of the entry, of the record and of the retention.
     pub values: ConfigValues,
     pub record: ConfigValues,
+    /// Whether all leaders have reported that no record was ever written.
+    pub is_empty: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicPlan {
     /// The new total.
     pub partitions: Option<i32>,
-    /// A key without a value is deleted.
-    pub writes: BTreeMap<String, Option<String>>,
+    pub writes: TopicWrites,
     pub record: ConfigValues,
     pub differences: Vec<TopicDifference>,
 }
+
+/// A key without a value is deleted.
+type TopicWrites = BTreeMap<String, Option<String>>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TopicDifference {
@@ -45,116 +49,158 @@ pub enum TopicDifference {
         found: usize,
         declared: i16,
     },
-    /// It was changed by hand, or the declared value keeps less. `found` is `None` for the default.
+    /// It was changed by hand. `found` is `None` for the default.
     OtherValue {
         key: String,
         found: Option<String>,
         declared: String,
     },
-    /// The key has left the entry, and its default keeps less.
-    KeptValue {
-        key: String,
-        found: String,
+    ShorterRetention {
+        change: HeldChange,
+        description: String,
     },
-    /// No config is written, because one of them must be compared with the defaults of all brokers.
-    DefaultsUnknown,
+    /// The topic is compacted, and may have records.
+    MovedKeys(HeldChange),
 }
 
-/// `defaults` has those of each broker, by the keys of topics. Most plans do not need them.
-pub fn plan_topic(declared: &TopicSettings, found: &ObservedTopic, defaults: Option<&[ConfigValues]>) -> TopicPlan {
-    let mut plan = plan_configs(declared, found, defaults).unwrap_or_else(|| TopicPlan {
-        record: found.record.clone(),
-        differences: vec![TopicDifference::DefaultsUnknown],
-        ..TopicPlan::default()
-    });
-
-    if let Some(declared) = declared.partitions {
-        let wanted = usize::try_from(declared).unwrap_or_default();
-        let found = found.partitions.len();
-        if found < wanted {
-            plan.partitions = Some(declared);
-        } else if found > wanted {
-            plan.differences.push(TopicDifference::MorePartitions { found, declared });
-        }
-    }
-
-    if let Some(declared) = declared.replication_factor {
-        let wanted = usize::try_from(declared).unwrap_or_default();
-        // A partition that moves has further replicas, which are not in sync yet.
-        let other = found.partitions.iter().find(|one| one.replicas.len() < wanted || one.isr.len() > wanted);
-        plan.differences
-            .extend(other.map(|one| TopicDifference::OtherReplicas { found: one.replicas.len(), declared }));
-    }
-    plan
+struct TopicPlanner<'a> {
+    declared: &'a TopicSettings,
+    found: &'a ObservedTopic,
+    defaults: &'a [Retention],
+    approvals: Approvals<'a>,
+    plan: TopicPlan,
 }
 
-/// Whether any value of this key keeps more than `value`. These keep most as a limit, a policy and a switch.
-pub(super) fn may_keep_less(key: &str, value: &str) -> bool {
-    ["-1", "", "true"].iter().any(|unlimited| topic_keeps_less(key, value, unlimited))
-}
-
-/// `None` if it needs the defaults.
-fn plan_configs(
+/// `defaults` has the retention of each broker. An empty one stands for brokers that are unknown.
+pub fn plan_topic(
     declared: &TopicSettings,
     found: &ObservedTopic,
-    defaults: Option<&[ConfigValues]>,
-) -> Option<TopicPlan> {
-    let defaults_of = |key: &str| Some(Vec::from_iter(defaults?.iter().filter_map(|of_broker| of_broker.get(key))));
-    let has =
-        |values: &ConfigValues, key: &str, value: &str| values.get(key).is_some_and(|one| is_same_value(one, value));
-    let mut plan = TopicPlan { record: declared.config.clone(), ..TopicPlan::default() };
-    let has_left = |key: &str| found.record.contains_key(LEFT) || found.record.contains_key(&format!("{LEFT}.{key}"));
-    let mut cuts = Vec::new();
-    let mut held = Vec::new();
+    defaults: &[Retention],
+    approvals: Approvals<'_>,
+) -> TopicPlan {
+    let mut record = found.record.clone();
+    record.retain(|key, expires| key.starts_with(APPROVAL_PREFIX) && !approvals.has_expired(expires));
+    record.extend(declared.config.clone());
 
-    for (key, value) in declared.config.iter().filter(|(key, value)| !has(&found.values, key, value)) {
-        if has(&found.record, key, value) {
-            held.push(key);
-            continue;
-        }
-        let present = found.values.get(key);
-        let keeps_less = match present {
-            Some(present) => topic_keeps_less(key, value, present),
-            None => may_keep_less(key, value) && defaults_of(key)?.iter().any(|one| topic_keeps_less(key, value, one)),
-        };
-        if !keeps_less {
-            plan.writes.insert(key.clone(), Some(value.clone()));
-        } else if !has_left(key) && present.is_some_and(|present| has(&found.record, key, present)) {
-            cuts.push((key, value));
-        } else {
-            held.push(key);
-        }
-    }
-
-    // Half of a change could delete what neither the old nor the new entry does: a short retention.ms is harmless with
-    // `compact`, and so is `delete` with a long one.
-    let has_policy = |keys: &[&String]| keys.iter().any(|key| kafka::broker_key_of(key) == Some(CLEANUP_POLICY));
-    let is_retention_held = held.iter().any(|key| decides_retention(key));
-    let is_policy_held = has_policy(&held);
-    for (key, value) in cuts {
-        if is_policy_held || (is_retention_held && has_policy(&[key])) {
-            held.push(key);
-        } else {
-            plan.writes.insert(key.clone(), Some(value.clone()));
-        }
-    }
-    for (key, declared) in declared.config.iter().filter(|(key, _)| held.contains(key)) {
-        let found = found.values.get(key).cloned();
-        plan.differences.push(TopicDifference::OtherValue { key: key.clone(), found, declared: declared.clone() });
-    }
-
-    let removed = found.record.iter().filter(|(key, _)| !declared.config.contains_key(*key));
-    for (key, value) in removed.filter(|(key, value)| has(&found.values, key, value)) {
-        if decides_retention(key) && defaults_of(key)?.iter().any(|default| topic_keeps_less(key, default, value)) {
-            plan.record.extend([(key.clone(), value.clone()), (format!("{LEFT}.{key}"), String::new())]);
-            plan.differences.push(TopicDifference::KeptValue { key: key.clone(), found: value.clone() });
-        } else {
-            plan.writes.insert(key.clone(), None);
-        }
-    }
-    Some(plan)
+    let plan = TopicPlan { record, ..TopicPlan::default() };
+    let mut planner = TopicPlanner { declared, found, defaults, approvals, plan };
+    planner.plan_configs();
+    planner.plan_partitions();
+    planner.check_replicas();
+    planner.plan
 }
 
-pub(super) fn decides_retention(key: &str) -> bool {
-    key == REMOTE_STORAGE || kafka::broker_key_of(key).is_some_and(is_retention)
+impl ObservedTopic {
+    pub fn has_used(&self, approval_id: &str) -> bool {
+        self.record.contains_key(&format!("{APPROVAL_PREFIX}{approval_id}"))
+    }
+
+    fn values_after(&self, writes: &TopicWrites) -> ConfigValues {
+        let mut values = self.values.clone();
+        for (key, value) in writes {
+            values.remove(key);
+            values.extend(value.clone().map(|value| (key.clone(), value)));
+        }
+        values
+    }
+}
+
+impl TopicPlanner<'_> {
+    fn plan_configs(&mut self) {
+        let Self { declared, found, .. } = *self;
+        let differing = declared.config.iter().filter(|(key, value)| !has(&found.values, key, value));
+        let removed = found.record.iter().filter(|(key, _)| !declared.config.contains_key(*key));
+        let removed = removed.filter(|(key, value)| has(&found.values, key, value));
+        let mut all = TopicWrites::from_iter(differing.map(|(key, value)| (key.clone(), Some(value.clone()))));
+        all.extend(removed.map(|(key, _)| (key.clone(), None)));
+
+        let mut writes = all.clone();
+        let is_by_hand = |key: &String| declared.config.get(key).is_some_and(|value| has(&found.record, key, value));
+        writes.retain(|key, _| !is_by_hand(key));
+
+        // Beside a value by hand, the other writes may shorten the retention although the whole entry does not.
+        let of_writes = self.cut(&writes);
+        let cut = self.cut(&all).or_else(|| of_writes.clone());
+        if let Some(cut) = &cut
+            && self.use_approvals(cut)
+        {
+            writes.extend(all.extract_if(.., |key, _| cut.to.contains_key(key)));
+        } else if let Some(cut) = &cut {
+            for key in of_writes.iter().flat_map(|held| held.to.keys()) {
+                writes.remove(key);
+                self.keep_record_of(key);
+            }
+            all.retain(|key, _| !cut.to.contains_key(key));
+            let description = describe_topic_change(cut, self.defaults);
+            self.plan.differences.push(TopicDifference::ShorterRetention { change: cut.clone(), description });
+        }
+
+        for (key, declared) in declared.config.iter().filter(|(key, _)| all.contains_key(*key) && is_by_hand(key)) {
+            let found = found.values.get(key).cloned();
+            self.plan.differences.push(TopicDifference::OtherValue {
+                key: key.clone(),
+                found,
+                declared: declared.clone(),
+            });
+        }
+        self.plan.writes = writes;
+    }
+
+    fn cut(&self, writes: &TopicWrites) -> Option<HeldChange> {
+        let to = self.found.values_after(writes);
+        TopicChange { topic: &self.declared.name, from: &self.found.values, to: &to, defaults: self.defaults }.held()
+    }
+
+    /// Whether the change is approved. One request writes the change and the use of its approvals.
+    fn use_approvals(&mut self, change: &HeldChange) -> bool {
+        let approvals = self.approvals.of(change, |id| self.found.has_used(id));
+        for approval in &approvals {
+            self.plan.record.insert(format!("{APPROVAL_PREFIX}{}", approval.id()), approval.expires.clone());
+        }
+        !approvals.is_empty()
+    }
+
+    /// A value that is held back must not look like one that was changed by hand.
+    fn keep_record_of(&mut self, key: &str) {
+        self.plan.record.remove(key);
+        self.plan.record.extend(self.found.record.get(key).map(|value| (key.to_owned(), value.clone())));
+        self.plan.record.insert(format!("{HELD_PREFIX}{key}"), String::new());
+    }
+
+    fn plan_partitions(&mut self) {
+        let Some(declared) = self.declared.partitions else { return };
+        let found = self.found.partitions.len();
+        let wanted = usize::try_from(declared).unwrap_or_default();
+        if found > wanted {
+            self.plan.differences.push(TopicDifference::MorePartitions { found, declared });
+        }
+        if found >= wanted {
+            return;
+        }
+
+        // Partitions are never removed, so their approval cannot be used twice.
+        let to = self.found.values_after(&self.plan.writes);
+        let change =
+            TopicChange { topic: &self.declared.name, from: &self.found.values, to: &to, defaults: self.defaults };
+        match change.held_partitions(found, declared) {
+            Some(held) if !self.found.is_empty && self.approvals.of(&held, |_| false).is_empty() => {
+                self.plan.differences.push(TopicDifference::MovedKeys(held));
+            }
+            Some(_) | None => self.plan.partitions = Some(declared),
+        }
+    }
+
+    fn check_replicas(&mut self) {
+        let Some(declared) = self.declared.replication_factor else { return };
+        let wanted = usize::try_from(declared).unwrap_or_default();
+        // A partition that moves has further replicas, which are not in sync yet.
+        let other = self.found.partitions.iter().find(|one| one.replicas.len() < wanted || one.isr.len() > wanted);
+        self.plan
+            .differences
+            .extend(other.map(|one| TopicDifference::OtherReplicas { found: one.replicas.len(), declared }));
+    }
+}
+
+fn has(values: &ConfigValues, key: &str, value: &str) -> bool {
+    values.get(key).is_some_and(|one| is_same_value(one, value))
 }

@@ -1,8 +1,9 @@
 //! The record of a topic: its id, and for each key the last declared value that an agent has handled.
 //!
 //! A topic takes no config that Kafka does not define. So the record is a subscription to client metrics (KIP-714) that
-//! matches no client. Its one "metric" is `id=<topic id>&<key>=<value>&…`. Records are never deleted. One gets the further key
-//! `left` when its entry leaves the settings, and `left.<key>` when a key does whose value stays.
+//! matches no client. Its one "metric" is `id=<topic id>&<key>=<value>&…`. Records are never deleted. A used
+//! approval is the key `approval.<id>` with its expiry date. `left.<key>` marks a value that is held back: without it, an agent of
+//! 0.10.0 would apply that value after a rollback.
 
 use crate::kafka::{ConfigResource, ConfigUpdate, ConfigValues, Uuid};
 
@@ -14,24 +15,11 @@ const NAME_PREFIX: &str = "kraftlet-v1-";
 
 const ID: &str = "id";
 
-pub(super) const LEFT: &str = "left";
+pub(super) const HELD_PREFIX: &str = "left.";
+pub(super) const APPROVAL_PREFIX: &str = "approval.";
 
 pub(super) fn record_name(topic: &str) -> String {
     format!("{NAME_PREFIX}{topic}")
-}
-
-pub(super) fn recorded_topic(name: &str) -> Option<&str> {
-    name.strip_prefix(NAME_PREFIX)
-}
-
-/// `None` if the record has the mark already.
-pub(super) fn mark_as_left<'a>(name: &'a str, subscription: &ConfigValues) -> Option<ConfigUpdate<'a>> {
-    let mark = format!("&{LEFT}=");
-    let text = subscription.get(RECORD_KEY).filter(|text| !text.contains(&mark))?;
-    Some(ConfigUpdate {
-        resource: ConfigResource::ClientMetrics(name),
-        values: vec![(RECORD_KEY, Some(text.clone() + &mark))],
-    })
 }
 
 /// Empty if the record is about an earlier topic with the same name.

@@ -8,9 +8,12 @@ use tokio::time::Instant;
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, peer_snapshots};
 use crate::base::{Reason, error_chain};
-use crate::cluster::{CLEANUP_POLICY, is_retention, keeps_less};
+use crate::cluster::is_retention;
 use crate::health::Snapshot;
-use crate::kafka::{ConfigResource, ConfigSource, ConfigUpdate, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId};
+use crate::kafka::{
+    ConfigResource, ConfigSource, ConfigUpdate, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId,
+};
+use crate::operations::properties::approval_notes::NoteWrites;
 use crate::operations::properties::cluster_vote::{BrokerReport, CLUSTER_WRITERS, ClusterVote, vote};
 use crate::operations::properties::note::{NOTE_VALUE, PLACEHOLDER};
 use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
@@ -25,7 +28,7 @@ pub(crate) struct RoundOutcome {
     pub awaiting_restart: Vec<&'static str>,
 }
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A condition has a limited length, and must keep its remedy.
 const MAX_CAUSE_CHARS: usize = 220;
@@ -62,10 +65,6 @@ pub(crate) async fn run_round(
 
 fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> String {
     match held {
-        HeldValue::UntilRestart { present, next } if keeps_less(key, next, present) => format!(
-            "{key} stays {present}, because {next} DELETES records. The next pod uses that value if a line has it, and \
-             otherwise does not start. Name the value that you want in a new or changed line of the settings"
-        ),
         HeldValue::UntilRestart { present, next } => format!(
             "{key} stays {present}, and becomes {next} when this pod restarts. Name the value that you want in a new or \
              changed line of the settings, or {RESTART}"
@@ -79,9 +78,6 @@ fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> Strin
             format!(
                 "{key} is not changed, because it was set by hand. The condition about its dynamic config has the command"
             )
-        }
-        HeldValue::WithKey(other) => {
-            format!("{key} waits for {other}, because half of the change could delete records")
         }
         HeldValue::Unapplied(_) if is_retention(key) => {
             format!(
@@ -126,13 +122,28 @@ impl RoundOutcome {
     }
 }
 
-/// Each change alone, the retentions first. A new cleanup policy stays with them: with the old limits, it could keep less
-/// than the old and the new settings.
+/// The keys of the retention together, and each other change alone.
 fn independent_parts(changes: &[KeyChange]) -> Vec<Vec<KeyChange>> {
-    let (retentions, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(|change| is_retention(change.key));
-    let has_policy = retentions.iter().any(|change| change.key == CLEANUP_POLICY);
-    let together = if has_policy { retentions.len() } else { 1 };
-    retentions.chunks(together).chain(others.chunks(1)).map(<[KeyChange]>::to_vec).collect()
+    let (retention, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(|change| is_retention(change.key));
+    [retention].into_iter().filter(|part| !part.is_empty()).chain(others.into_iter().map(|one| vec![one])).collect()
+}
+
+/// Writes notes for the whole cluster through this node's broker.
+pub(super) async fn write_notes(own: &mut KafkaConnection, notes: &NoteWrites) -> Result<(), ConnectionError> {
+    if notes.is_empty() { Ok(()) } else { alter(own, ConfigResource::Cluster, notes.iter()).await }
+}
+
+async fn alter<'a>(
+    connection: &mut KafkaConnection,
+    resource: ConfigResource<'_>,
+    writes: impl Iterator<Item = (&'a String, &'a Option<String>)>,
+) -> Result<(), ConnectionError> {
+    let mut values = Vec::from_iter(writes.map(|(name, value)| (name.as_str(), value.clone())));
+    if values.iter().any(|(_, value)| value.is_none()) {
+        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
+    }
+    connection.deadline = Instant::now() + REQUEST_TIMEOUT;
+    connection.alter_configs(&[ConfigUpdate { resource, values }]).await
 }
 
 /// A broker validates the values and forwards them. A dedicated controller, which only withdraws values, does neither.
@@ -142,16 +153,9 @@ async fn send(
     resource: ConfigResource<'_>,
     changes: &[KeyChange],
 ) -> Result<(), String> {
-    let writes = changes.iter().flat_map(|change| &change.writes);
-    let mut values = Vec::from_iter(writes.map(|(name, value)| (name.as_str(), value.clone())));
-    if values.iter().any(|(_, value)| value.is_none()) {
-        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
-    }
-    let update = ConfigUpdate { resource, values };
-
     let connection = if context.channels.roles.is_broker() { own } else { &mut connect_to_leader(context).await? };
-    connection.deadline = Instant::now() + REQUEST_TIMEOUT;
-    connection.alter_configs(&[update]).await.map_err(|error| error_chain(&error))?;
+    let writes = changes.iter().flat_map(|change| &change.writes);
+    alter(connection, resource, writes).await.map_err(|error| error_chain(&error))?;
 
     let keys = Vec::from_iter(changes.iter().filter(|change| change.has_new_value()).map(|change| change.key));
     if !keys.is_empty() {
@@ -240,8 +244,8 @@ mod tests {
             let parts = independent_parts(&keys.map(|key| KeyChange { key, writes: [].into() }));
             assert_eq!(Vec::from_iter(parts.iter().map(|part| Vec::from_iter(part.iter().map(|one| one.key)))), want);
         };
-        let [bytes, time, other] = ["log.retention.bytes", "log.retention.ms", "compression.type"];
-        check([other, CLEANUP_POLICY, time], &[&[CLEANUP_POLICY, time], &[other]]);
-        check([other, bytes, time], &[&[bytes], &[time], &[other]]);
+        let [policy, time, other] = ["log.cleanup.policy", "log.retention.ms", "compression.type"];
+        check([other, policy, time], &[&[policy, time], &[other]]);
+        check([other, "log.roll.ms", "message.max.bytes"], &[&[other], &["log.roll.ms"], &["message.max.bytes"]]);
     }
 }

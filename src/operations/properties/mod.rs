@@ -8,16 +8,23 @@
 
 mod note;
 mod observed;
+mod peer_retention;
+mod approval_notes;
+mod retention_guard;
 mod next_value;
 mod plan;
 mod cluster_vote;
 mod progress;
 mod agent;
+mod retention_round;
 
 pub(crate) use agent::{RoundOutcome, run_round};
 pub(crate) use cluster_vote::{Ballot, CLUSTER_WRITERS, majority_vote};
 pub use cluster_vote::{BrokerReport, ClusterVote, vote};
+pub use peer_retention::{BrokerDisk, PeerRetention, first_retention, retention_in_use, retention_of_agents};
 pub(crate) use plan::remove_own_values;
 pub use plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan, PropertyPlanner};
 pub(crate) use progress::properties_progress;
 pub use progress::properties_snapshot;
+pub use retention_guard::{RetentionCut, RetentionGuard, RetentionStep};
+pub(crate) use retention_round::RetentionRound;

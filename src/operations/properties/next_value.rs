@@ -1,4 +1,4 @@
-//! Decides which value one key gets next. These rules hold the invariant about retentions in `src/lib.rs`.
+//! Decides which value one key gets next.
 //!
 //! Kafka uses the first of these that has the key. Rows 3 to 5 together are the value `at_start`.
 //!
@@ -13,10 +13,10 @@
 //! | 5 | Kafka's default | | the same |
 //!
 //! The *line* is what `init` would write now: a variable of this pod, else a property file, else the settings of the
-//! role, else those for all. Before that order, the smallest unit of a duration wins. Only a line that was added or changed
-//! shortens a retention, and not one that a removal uncovers (`permits`).
+//! role, else those for all. Before that order, the smallest unit of a duration wins. In place of a shorter retention
+//! without an approval, the line has the stored value (`src/operations/properties/retention_guard.rs`).
 
-use crate::cluster::{LiveValue, WantedValue, is_same_value, keeps_less, keeps_more};
+use crate::cluster::{LiveValue, WantedValue, is_longer, is_retention, is_same_value, is_shorter};
 use crate::kafka::MIN_INSYNC_REPLICAS;
 use crate::operations::properties::note::ValueNote;
 use crate::operations::properties::observed::{ObservedKey, is_same};
@@ -32,24 +32,24 @@ impl<'a> KeyRules<'a> {
     /// cannot recognise every revert, so no line shortens such a retention.
     pub(super) fn replacement(self, value: &str, note: &ValueNote) -> Option<&'a str> {
         let line = self.contradiction(value, note)?;
-        let is_new = self.wanted.is_ordered && !self.wanted.is_in_file();
-        (is_new && !keeps_less(self.observed.key, line, value)).then_some(line)
+        let is_new = self.wanted.is_changed && !self.wanted.is_in_file();
+        (is_new && !is_shorter(self.observed.key, line, value)).then_some(line)
     }
 
     /// The line, if it has changed since a person set this value, and has another one.
     pub(super) fn contradiction(self, value: &str, note: &ValueNote) -> Option<&'a str> {
         let line = self.live_line()?;
-        (!note.is_for(&self.wanted.line) && !is_same_value(line, value)).then_some(line)
+        (!self.wanted.is_held && !note.is_for(&self.wanted.line) && !is_same_value(line, value)).then_some(line)
     }
 
     /// What replaces the agents' value of the cluster. It is not deleted, because the brokers would return to their files.
-    pub(super) fn of_cluster(self, value: &'a str, note: &ValueNote) -> Option<&'a str> {
+    pub(super) fn of_cluster(self, note: &ValueNote) -> Option<&'a str> {
         if !self.wanted.is_live || note.is_for(&self.wanted.line) {
             return None;
         }
         match &self.wanted.line {
-            LiveValue::Text(line) | LiveValue::Derived(line) => self.permits(line, value).then_some(line),
-            LiveValue::Default => self.longer_default(value),
+            LiveValue::Text(line) | LiveValue::Derived(line) => Some(line),
+            LiveValue::Default => self.default_retention(),
             LiveValue::Reference(_) => None,
         }
     }
@@ -63,8 +63,8 @@ impl<'a> KeyRules<'a> {
             return false;
         }
 
-        let is_removed_or_restarted = self.live_line().is_none() && !keeps_less(key, at_start, value);
-        is_removed_or_restarted || is_same_value(at_start, value) || keeps_more(key, at_start, value)
+        let is_removed_or_restarted = self.live_line().is_none() && !is_shorter(key, at_start, value);
+        is_removed_or_restarted || is_same_value(at_start, value) || is_longer(key, at_start, value)
     }
 
     /// The agent's value for its node; `None` where the file or a value of the cluster counts.
@@ -73,9 +73,7 @@ impl<'a> KeyRules<'a> {
             return self.beside_cluster_value(of_cluster);
         }
 
-        let present = self.observed.present()?;
-        let goal = self.goal(present)?;
-        let next = self.observed.step_to(if self.permits(goal, present) { goal } else { present });
+        let next = self.observed.step_to(self.goal(self.observed.present()?)?);
         (!is_same(Some(&next), self.observed.at_start())).then_some(next)
     }
 
@@ -101,7 +99,7 @@ impl<'a> KeyRules<'a> {
 
         let at_start = self.observed.at_start()?;
         let is_needed =
-            [self.live_line()?, of_cluster].iter().all(|value| keeps_less(self.observed.key, at_start, value));
+            [self.live_line()?, of_cluster].iter().all(|value| is_shorter(self.observed.key, at_start, value));
         (is_needed && !self.wanted.is_in_file()).then_some(step)
     }
 
@@ -117,9 +115,8 @@ impl<'a> KeyRules<'a> {
             return observed.at_start();
         }
 
-        // The file has a cut, and its revert has removed the line.
         if wanted.is_live && wanted.line == LiveValue::Default && !observed.has_override(wanted) {
-            return self.longer_default(present).or(Some(present));
+            return self.default_retention().or(Some(present));
         }
         Some(present)
     }
@@ -127,15 +124,12 @@ impl<'a> KeyRules<'a> {
     /// An override hides a line, as it does without the agent. A line that is applied already stays, unless it keeps less.
     fn yields_to_override(self, line: &str) -> bool {
         let Self { observed, wanted } = self;
-        let is_shorter = observed.at_start().is_some_and(|value| keeps_more(observed.key, value, line));
-        observed.has_override(wanted) && (observed.node.value.is_none() || is_shorter)
+        let is_override_longer = observed.at_start().is_some_and(|value| is_longer(observed.key, value, line));
+        observed.has_override(wanted) && (observed.node.value.is_none() || is_override_longer)
     }
 
-    fn longer_default(self, present: &str) -> Option<&'a str> {
-        self.observed.default.as_deref().filter(|default| keeps_more(self.observed.key, default, present))
-    }
-
-    fn permits(self, next: &str, present: &str) -> bool {
-        self.wanted.is_ordered || !keeps_less(self.observed.key, next, present)
+    /// Other keys whose property is removed keep their value until the pod restarts.
+    fn default_retention(self) -> Option<&'a str> {
+        if is_retention(self.observed.key) { self.observed.default.as_deref() } else { None }
     }
 }

@@ -30,7 +30,7 @@ pub(super) enum ValueAuthor {
 pub(super) const NOTE_PREFIX: &str = "listener.name.kraftlet_v1_";
 
 /// One of the few keys of a listener that Kafka also accepts for the whole cluster.
-const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
+pub(super) const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 
 /// Stays where an agent has deleted a config. From 4.1 on, a starting node takes its dynamic configs from the last snapshot
 /// (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it has none at all by now. A reverted
@@ -90,7 +90,7 @@ pub(super) fn intents(wanted: &WantedProperties) -> BTreeMap<String, String> {
     wanted.values.iter().filter_map(|(key, value)| Some(((*key).to_owned(), hash(value.line.text()?)))).collect()
 }
 
-fn hash(text: &str) -> String {
+pub(super) fn hash(text: &str) -> String {
     Fingerprint::of(text.as_bytes()).stored_prefix()
 }
 

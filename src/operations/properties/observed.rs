@@ -2,7 +2,7 @@
 
 use crate::cluster::{LiveValue, WantedValue, in_smallest_unit, is_same_value, keys_in_all_units};
 use crate::kafka::{ConfigSource, NodeConfig};
-use crate::operations::properties::note::ValueNote;
+use crate::operations::properties::note::{ValueAuthor, ValueNote};
 
 pub(super) struct ObservedKey<'a> {
     pub key: &'static str,
@@ -47,6 +47,14 @@ impl<'a> ObservedKey<'a> {
         self.node.value.or(self.cluster.value)
     }
 
+    /// The dynamic config that the agents have set. Beside a person's value for the cluster, they only repeat that one.
+    pub(super) fn dynamic_of_agents(&self) -> Option<&'a str> {
+        if self.cluster.value.is_some() && self.cluster.of_agents().is_none() {
+            return None;
+        }
+        self.node.of_agents().or(self.cluster.of_agents())
+    }
+
     pub(super) fn present(&self) -> Option<&str> {
         self.dynamic().or(self.at_start())
     }
@@ -74,6 +82,11 @@ impl<'a> DynamicValue<'a> {
         let stored = configs.iter().flat_map(|config| &config.synonyms).filter(|synonym| synonym.source == source);
         let notes = stored.filter_map(|synonym| ValueNote::parse(key, &synonym.key)).collect();
         Self { value: value_of(key, source, configs), notes }
+    }
+
+    fn of_agents(&self) -> Option<&'a str> {
+        self.value
+            .filter(|value| self.notes.iter().any(|note| note.author == ValueAuthor::Agent && note.is_about(value)))
     }
 }
 

@@ -4,9 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{
-    CLEANUP_POLICY, LiveValue, RETENTION_TIME, WantedProperties, is_retention, keeps_less, may_forget_retention,
-};
+use crate::cluster::{LiveValue, RETENTION_TIME, WantedProperties, is_retention, is_shorter, may_forget_retention};
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::next_value::KeyRules;
 use crate::operations::properties::note;
@@ -45,8 +43,6 @@ pub enum HeldValue {
     /// With the value on Kafka's command line.
     ByOverride(String),
     ByPerson,
-    /// It keeps less, and waits for this other part of the retention.
-    WithKey(&'static str),
     /// Kafka stores a dynamic config that the node has not applied.
     Unapplied(ConfigSource),
 }
@@ -101,6 +97,7 @@ impl PropertyPlanner {
 
         for (observed, wanted) in &keys {
             let rules = KeyRules { observed, wanted };
+            plan.differs |= wanted.is_held;
             plan.differs |= rules.live_line().is_some_and(|line| !is_same(Some(line), observed.present()));
 
             let of_cluster = if is_broker && !may_forget { self.plan_cluster(rules, &mut plan) } else { None };
@@ -110,7 +107,6 @@ impl PropertyPlanner {
             }
             plan.cluster.extend(of_cluster);
         }
-        plan.hold_half_a_policy(keys.iter().map(|(observed, _)| observed));
         plan
     }
 
@@ -128,14 +124,14 @@ impl PropertyPlanner {
 
         let next = match note.author {
             ValueAuthor::Person => rules.replacement(value, &note),
-            ValueAuthor::Agent => rules.of_cluster(value, &note),
+            ValueAuthor::Agent => rules.of_cluster(&note),
         };
         if let Some(next) = next {
             return KeyChange::replacing(rules, cluster, note.author, next).map(ClusterChange::new);
         }
 
         if note.author == ValueAuthor::Agent {
-            let is_longer = observed.at_start().is_some_and(|at_start| keeps_less(key, at_start, value));
+            let is_longer = observed.at_start().is_some_and(|at_start| is_shorter(key, at_start, value));
             plan.needs_cluster_value |= is_longer && observed.has_override(wanted);
             if rules.live_line().is_none() && !is_retention(key) && *key != MIN_INSYNC_REPLICAS {
                 plan.managed.push((key, ConfigSource::Cluster));
@@ -216,26 +212,6 @@ impl PropertyPlan {
 
         let needs_note = rules.wanted.is_live || note.author == ValueAuthor::Agent;
         KeyChange::new(key, stored, stored.value, needs_note.then_some(note))
-    }
-
-    /// A new cleanup policy with the old limits, or the old one with new limits, can keep less than both settings. So while
-    /// one of them waits, the others do not shorten anything.
-    fn hold_half_a_policy<'a>(&mut self, keys: impl Iterator<Item = &'a ObservedKey<'a>>) {
-        let voted = self.cluster.iter().filter(|planned| planned.kind == ClusterChangeKind::NewValue);
-        let waiting = Vec::from_iter(voted.map(|planned| planned.change.key).chain(self.held.keys().copied()));
-        let Some(first) = waiting.iter().find(|key| is_retention(key)) else { return };
-        if !waiting.contains(&CLEANUP_POLICY) && self.node.iter().all(|change| change.key != CLEANUP_POLICY) {
-            return;
-        }
-
-        for observed in keys.filter(|observed| observed.cluster.value.is_none()) {
-            let Some(value) = self.node.iter().find_map(|change| change.writes.get(observed.key)) else { continue };
-            let next = value.as_deref().or(observed.at_start());
-            if next.zip(observed.present()).is_some_and(|(next, present)| keeps_less(observed.key, next, present)) {
-                self.node.retain(|change| change.key != observed.key);
-                self.held.insert(observed.key, HeldValue::WithKey(first));
-            }
-        }
     }
 
     /// A node applies none of its dynamic configs if one is invalid, and then reports no notes either. After a restart, that

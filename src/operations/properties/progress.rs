@@ -68,10 +68,8 @@ fn obstacle(stored: &Cluster, snapshot: &Snapshot, count: usize) -> Option<Strin
     let changed = Vec::from_iter(snapshot.changed_keys.iter().flatten().map(|key| key.as_str()));
     let mut live = cluster::keys_without_restart(stored.kafka_version);
     if live.any(|key| changed.contains(&key.as_str())) {
-        let has_retention = changed.iter().any(|key| cluster::is_retention(cluster::smallest_unit_key(key)));
-        let risk = if has_retention { ", which can delete records" } else { "" };
         return Some(format!(
-            "pending: {pod} cannot apply all of them; see its conditions, or run kubectl kraftlet restart --only-pending{risk}"
+            "pending: {pod} cannot apply all of them; see its conditions, or run kubectl kraftlet restart --only-pending"
         ));
     }
 

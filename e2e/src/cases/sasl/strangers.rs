@@ -299,8 +299,14 @@ fn commit(node: &mut GuideNode, change: impl FnOnce(&mut Value)) -> Result<bool>
     let before = parse_settings("before", node.settings.to_string().as_bytes())?;
     let now = parse_settings("now", changed.to_string().as_bytes())?;
 
-    let update =
-        SettingsUpdate { before: &before, now: &now, namespace: "default", is_of_chart: false, variables: &[].into() };
+    let update = SettingsUpdate {
+        before: &before,
+        now: &now,
+        namespace: "default",
+        is_of_chart: false,
+        variables: &[].into(),
+        time: std::time::SystemTime::now(),
+    };
     let is_admitted = !update.findings().iter().any(Finding::is_refusal);
     if is_admitted {
         node.settings = changed;

@@ -3,4 +3,5 @@
 pub(super) mod engine_files;
 pub(super) mod revoker;
 pub(super) mod access_loop;
+mod closing;
 pub(super) mod rights_loop;

@@ -16,6 +16,9 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::ClientRights;
 use crate::health::RightsSnapshot;
 use crate::kafka::{Acl, AclPermission, ConnectionError, KafkaConnection};
+use crate::operations::access::agent::closing;
+use crate::operations::access::agent::closing::DefaultAccess;
+use crate::operations::access::closed_resources::ClosedResources;
 use crate::operations::access::right_acls::{RecordKind, record_acl, record_principal};
 use crate::operations::access::rights_plan::{RightRecord, RightsObservation, RightsPlan, name_entries};
 use crate::pki::Fingerprint;
@@ -49,9 +52,13 @@ const RECORDS_PER_STEP: usize = 1000;
 /// The condition is a warning for this long. The mounts need up to two minutes.
 const GRACE_PERIOD: Duration = Duration::from_mins(5);
 
+/// The status has a limited size. Further closed resources are reported after these.
+const MAX_CLOSED: usize = 20;
+
 /// Never returns.
 pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut settings = context.state.rights.subscribe();
+    let mut approvals = context.state.approvals.subscribe();
     let mut wanted = None;
     let mut has_had_rights = false;
     let mut changed_at = Instant::now();
@@ -65,10 +72,14 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
                 in_force: false,
                 taken_over: None,
                 has_no_acls: false,
+                denies_by_default: false,
             });
             context.publisher.update(|snapshot| snapshot.rights = rights);
             changed_at = Instant::now();
         }
+
+        update_snapshot(&context, |rights| rights.denies_by_default = closing::denies_by_default(&context));
+        approvals.mark_unchanged();
 
         let leader = context.publisher.leader();
         let pause = match &wanted {
@@ -79,6 +90,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
             }
             Some(_) | None => {
                 publish(&context, false, None);
+                publish_closed(&context, &[]);
                 CHECK_INTERVAL
             }
         };
@@ -87,6 +99,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
             // No round begins with settings that are outdated already.
             biased;
             Ok(()) = settings.changed() => true,
+            Ok(()) = approvals.changed() => false,
             () = context.publisher.leader_change(leader) => false,
             () = sleep(pause) => false,
         };
@@ -95,7 +108,8 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
 
 async fn run_round(context: &SidecarContext, rights: &ClientRights, revision: Fingerprint) -> RoundResult {
     let mut observation = RightsObservation::new(rights);
-    let mut connection = match observe(context, &mut observation).await {
+    let mut closed = ClosedResources::default();
+    let mut connection = match observe(context, &mut observation, &mut closed).await {
         Ok(connection) => connection,
         Err(cause) => return RoundResult::Unknown(format!("the ACLs cannot be read: {cause}")),
     };
@@ -104,7 +118,13 @@ async fn run_round(context: &SidecarContext, rights: &ClientRights, revision: Fi
     let taken_over = name_entries(&plan.taking_over).map(BoundedText::new);
     update_snapshot(context, |rights| rights.taken_over = taken_over);
 
-    let result = change(context, &mut connection, &plan, revision).await;
+    let mut result = change(context, &mut connection, &plan, revision).await;
+    if matches!(result, RoundResult::InForce | RoundResult::Denied(_)) {
+        match closing::review(context, &mut connection, &closed).await {
+            Ok(messages) => publish_closed(context, &messages),
+            Err(error) => result = RoundResult::Pending(format!("cannot open a resource: {}", error_chain(&error))),
+        }
+    }
     if rights.entries.is_empty() {
         observe_other_acls(context, &mut connection).await;
     }
@@ -122,7 +142,11 @@ async fn observe_other_acls(context: &SidecarContext, connection: &mut KafkaConn
     update_snapshot(context, |rights| rights.has_no_acls = read.is_ok() && is_empty);
 }
 
-async fn observe(context: &SidecarContext, found: &mut RightsObservation<'_>) -> Result<KafkaConnection, String> {
+async fn observe(
+    context: &SidecarContext,
+    found: &mut RightsObservation<'_>,
+    closed: &mut ClosedResources,
+) -> Result<KafkaConnection, String> {
     let own_id = context.channels.node_id;
     let mut endpoints = ClusterEndpoints::default();
     endpoints.refresh(context);
@@ -132,7 +156,11 @@ async fn observe(context: &SidecarContext, found: &mut RightsObservation<'_>) ->
     connection.allow(ROUND_TIMEOUT, REQUEST_TIMEOUT);
 
     let resource = found.only_resource();
-    let allowed = connection.read_acls(resource, AclPermission::Allow, |acl| found.add(acl)).await;
+    let add = |acl: Acl<'_>| {
+        found.add(acl);
+        closed.add(acl);
+    };
+    let allowed = connection.read_acls(resource, AclPermission::Allow, add).await;
     allowed.map_err(|error| error_chain(&error))?;
     let denied = connection.read_acls(resource, AclPermission::Deny, |acl| found.add_denial(acl)).await;
     denied.map_err(|error| error_chain(&error))?;
@@ -151,26 +179,33 @@ async fn change(
 
     let snapshot = context.publisher.latest();
     let voters = snapshot.quorum.iter().flat_map(|quorum| &quorum.voters).map(|voter| voter.node_id).collect();
-    let of_peers = peer_snapshots(context, &voters, |_, snapshot| Some(snapshot?.rights.as_ref()?.revision)).await;
+    let of_peers = peer_snapshots(context, &voters, |_, snapshot| Some(snapshot?.rights.as_ref()?.revision));
+    let may_open =
+        async { !plan.withdrawals.is_empty() && closing::default_access(context).await != DefaultAccess::Denied };
+    let (of_peers, may_open) = tokio::join!(of_peers, may_open);
     let confirmations = 1 + of_peers.iter().filter(|found| **found == Some(revision)).count();
     if voters.is_empty() || confirmations <= voters.len() / 2 {
         let cause = format!("only {confirmations} of {} voters report the settings of this pod", voters.len());
         return RoundResult::Pending(format!("waits to {summary}: {cause}"));
     }
 
-    if let Err(error) = apply(connection, plan).await {
+    if let Err(error) = apply(connection, plan, may_open).await {
         return RoundResult::Pending(format!("cannot {summary}: {}", error_chain(&error)));
     }
     context.publisher.publish_info(Reason::RightsChanged, &format!("the ACLs are changed to {summary}"));
     RoundResult::Written
 }
 
-async fn apply(connection: &mut KafkaConnection, plan: &RightsPlan<'_>) -> Result<(), ConnectionError> {
+/// `may_open`: Kafka may admit everybody to a resource without ACLs.
+async fn apply(connection: &mut KafkaConnection, plan: &RightsPlan<'_>, may_open: bool) -> Result<(), ConnectionError> {
     for records in plan.new_records.chunks(RECORDS_PER_STEP) {
         connection.create_acls(&as_acls(&with_principals(records))).await?;
     }
     connection.create_acls(&plan.new_acls).await?;
 
+    if may_open {
+        closing::close(connection, plan).await?;
+    }
     for withdrawal in &plan.withdrawals {
         connection.delete_acls(&withdrawal.acls).await?;
         connection.delete_acls(&as_acls(&with_principals(&withdrawal.records))).await?;
@@ -220,6 +255,13 @@ fn publish(context: &SidecarContext, in_force: bool, condition: Option<HealthCon
     if snapshot.conditions.iter().find(|known| known.reason == Reason::RightsNotInForce) != condition.as_ref() {
         context.publisher.set_conditions("rights", condition);
     }
+}
+
+fn publish_closed(context: &SidecarContext, messages: &[String]) {
+    let condition = |text| HealthCondition::without_deadline(Reason::DeclarationNotApplied, text, SystemTime::now());
+    context
+        .publisher
+        .set_conditions("closed resources", messages.iter().take(MAX_CLOSED).map(String::as_str).map(condition));
 }
 
 fn update_snapshot(context: &SidecarContext, change: impl FnOnce(&mut RightsSnapshot)) {

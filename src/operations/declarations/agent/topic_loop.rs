@@ -5,28 +5,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, read_configs};
+use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, read_broker_configs};
 use crate::base::reporting::{named, pluralize};
-use crate::cluster::{DeclaredTopics, REMOTE_STORAGE, TopicSettings, in_smallest_unit, keys_in_all_units};
-use crate::kafka;
+use crate::cluster::{Approvals, DeclaredTopics, Retention, TOPIC_RETENTION_KEYS, TopicSettings};
 use crate::kafka::{
-    ConfigResource, ConfigUpdate, ConfigValues, ConnectionError, ErrorCode, KafkaConnection, NewTopic, NodeConfig,
+    ConfigResource, ConfigUpdate, ConnectionError, ErrorCode, KafkaConnection, NewTopic, OFFSETS_PER_REQUEST,
     Rejections, ResponseError, TOPICS_PER_CHANGE, TopicReference, Uuid,
 };
-use crate::operations::declarations::agent::rounds::{RoundEnd, RoundReport, Rounds};
+use crate::operations::declarations::agent::rounds::{RoundEnd, RoundReport, Rounds, open};
 use crate::operations::declarations::progress::TOPICS;
 use crate::operations::declarations::topic_advice;
-use crate::operations::declarations::topic_plan::{
-    ObservedTopic, TopicDifference, TopicPlan, decides_retention, plan_topic,
-};
-use crate::operations::declarations::topic_record::{
-    RECORD_KEY, mark_as_left, parse_record, record_name, record_update, recorded_topic,
-};
-use crate::program::run_concurrently;
+use crate::operations::declarations::topic_plan::{ObservedTopic, TopicDifference, TopicPlan, plan_topic};
+use crate::operations::declarations::topic_record::{RECORD_KEY, parse_record, record_name, record_update};
+use crate::operations::properties::retention_in_use;
 
 struct ExistingTopic<'a> {
     declared: &'a TopicSettings,
@@ -36,9 +31,7 @@ struct ExistingTopic<'a> {
     plan: TopicPlan,
 }
 
-const MAX_CONCURRENT_BROKERS: usize = 8;
-
-/// The rounds continue for this long, so that all pods get the change and the last records are marked.
+/// The rounds continue for this long, so that this agent contradicts those that still have the entries.
 const TIME_AFTER_LAST_ENTRY: Duration = Duration::from_mins(4);
 
 /// Never returns.
@@ -47,9 +40,11 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         return pending().await;
     }
     let mut settings = context.state.topics.subscribe();
+    let mut approvals = context.state.approvals.subscribe();
     let mut rounds = Rounds::new(&context, TOPICS);
     let mut needed_until = Instant::now();
     loop {
+        approvals.mark_unchanged();
         let topics = settings.borrow_and_update().clone();
         if topics.as_ref().is_some_and(|topics| !topics.entries.is_empty()) {
             needed_until = Instant::now() + TIME_AFTER_LAST_ENTRY;
@@ -66,6 +61,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         };
         tokio::select! {
             Ok(()) = settings.changed() => {}
+            Ok(()) = approvals.changed() => {}
             () = sleep(pause) => {}
         }
     }
@@ -89,15 +85,13 @@ async fn apply(
 ) -> Result<RoundReport, ConnectionError> {
     let valid =
         Vec::from_iter(topics.entries.iter().filter(|entry| entry.defect.is_none()).map(|entry| &entry.settings));
-    mark_removed_entries(connection, topics).await?;
-    let (mut existing, missing) = observe(connection, &valid).await?;
-    let needs_defaults = |topic: &ExistingTopic<'_>| topic.plan.differences.contains(&TopicDifference::DefaultsUnknown);
-    if existing.iter().any(needs_defaults) {
-        let defaults = read_defaults(context).await;
-        for topic in &mut existing {
-            topic.plan = plan_topic(topic.declared, &topic.found, defaults.as_deref());
-        }
-    }
+    let (mut existing, mut missing) = observe(connection, &valid).await?;
+    let in_seconds = Vec::from_iter(missing.extract_if(.., |entry| entry.retention_in_seconds().is_some()));
+    let missing = Vec::from_iter(missing.into_iter().map(new_topic));
+
+    let entries = context.state.approvals.borrow().clone();
+    let approvals = Approvals { entries: &entries, now: SystemTime::now() };
+    let are_defaults_known = plan(context, &mut existing, approvals).await;
 
     let mut report = RoundReport::default();
     let mut rejections = Rejections::new();
@@ -128,11 +122,13 @@ async fn apply(
 
     report.has_written =
         !report.changes.is_empty() || outdated.iter().any(|topic| !rejections.contains_key(topic.name()));
-    report.may_succeed_later = !rejections.is_empty() || !unlisted.is_empty() || existing.iter().any(needs_defaults);
+    report.may_succeed_later = !rejections.is_empty() || !unlisted.is_empty() || !are_defaults_known;
     report.applied = existing.iter().filter(|topic| topic.is_applied()).count();
 
     // The causes may have the names of topics in any form.
     let defects = topics.entries.iter().filter_map(|entry| Some((&entry.settings.name, entry.defect.clone()?)));
+    let defects =
+        defects.chain(in_seconds.iter().filter_map(|entry| Some((&entry.name, entry.retention_in_seconds()?))));
     for (name, cause) in defects.chain(rejections.iter().map(|(name, error)| (name, error.to_string()))) {
         report
             .differences
@@ -140,33 +136,42 @@ async fn apply(
     }
     let tool = config_tool(context);
     for topic in &existing {
-        report
-            .differences
-            .extend(topic.plan.differences.iter().map(|one| topic_advice::describe(topic.name(), one, &tool)));
+        let describe = |difference| topic_advice::describe(topic.name(), &topic.found, difference, &tool, approvals);
+        report.differences.extend(topic.plan.differences.iter().map(describe));
     }
     Ok(report)
 }
 
-async fn mark_removed_entries(
-    connection: &mut KafkaConnection,
-    topics: &DeclaredTopics,
-) -> Result<(), ConnectionError> {
-    let declared = BTreeSet::from_iter(topics.entries.iter().map(|entry| entry.settings.name.as_str()));
-    let names = connection.client_metrics_names().await?;
-    let removed = names.iter().filter(|name| recorded_topic(name).is_some_and(|topic| !declared.contains(topic)));
-    let resources = Vec::from_iter(removed.map(|name| ConfigResource::ClientMetrics(name)));
+/// Gives each topic its plan. Most plans need no other broker. Returns false if one lacks the defaults of some pool.
+async fn plan(context: &SidecarContext, topics: &mut [ExistingTopic<'_>], approvals: Approvals<'_>) -> bool {
+    // An approval is used only for a change that the real defaults make a cut.
+    let no_approvals = Approvals { entries: &[], ..approvals };
+    for topic in topics.iter_mut() {
+        topic.plan = plan_topic(topic.declared, &topic.found, &[Retention::new()], no_approvals);
+    }
+    let mut held = Vec::from_iter(topics.iter_mut().filter(|topic| topic.is_held()));
+    if held.is_empty() {
+        return true;
+    }
 
-    let records = connection.read_own_configs(&resources, &[RECORD_KEY]).await?;
-    connection
-        .alter_configs(&Vec::from_iter(records.iter().filter_map(|(name, record)| mark_as_left(name, record))))
-        .await
+    let defaults = read_defaults(context).await;
+    mark_empty_topics(context, &mut held).await;
+    for topic in &mut held {
+        topic.plan = plan_topic(topic.declared, &topic.found, &defaults, approvals);
+    }
+    !defaults.iter().any(Retention::is_empty)
 }
 
-/// The existing topics, with plans that lack the brokers' defaults, and the missing ones.
+fn new_topic(entry: &TopicSettings) -> NewTopic<'_> {
+    let TopicSettings { name, partitions, replication_factor, config } = entry;
+    NewTopic { name, partitions: *partitions, replication_factor: *replication_factor, configs: config }
+}
+
+/// The existing topics, without plans, and the entries of the missing ones.
 async fn observe<'a>(
     connection: &mut KafkaConnection,
     declared: &[&'a TopicSettings],
-) -> Result<(Vec<ExistingTopic<'a>>, Vec<NewTopic<'a>>), ConnectionError> {
+) -> Result<(Vec<ExistingTopic<'a>>, Vec<&'a TopicSettings>), ConnectionError> {
     let mut described = BTreeMap::new();
     let names = Vec::from_iter(declared.iter().map(|topic| TopicReference::Name(&topic.name)));
     connection.read_topics(&names, |id, topic| drop(described.insert(topic.name, (id, topic.partitions)))).await?;
@@ -174,24 +179,18 @@ async fn observe<'a>(
     let mut existing = Vec::new();
     let mut missing = Vec::new();
     for &declared in declared {
-        let TopicSettings { name, partitions, replication_factor, config } = declared;
-        match described.remove(name) {
+        match described.remove(&declared.name) {
             Some((id, partitions)) => {
                 let found = ObservedTopic { partitions, ..ObservedTopic::default() };
                 existing.push(ExistingTopic {
                     declared,
                     id,
-                    record_name: record_name(name),
+                    record_name: record_name(&declared.name),
                     found,
                     plan: TopicPlan::default(),
                 });
             }
-            None => missing.push(NewTopic {
-                name,
-                partitions: *partitions,
-                replication_factor: *replication_factor,
-                configs: config,
-            }),
+            None => missing.push(declared),
         }
     }
 
@@ -202,13 +201,14 @@ async fn observe<'a>(
         topic.found.record = records.get(&topic.record_name).map(|one| parse_record(one, topic.id)).unwrap_or_default();
     }
 
-    let with_keys = Vec::from_iter(existing.iter().filter(|topic| topic.keys().next().is_some()));
-    let keys = Vec::from_iter(BTreeSet::from_iter(with_keys.iter().flat_map(|topic| topic.keys())));
+    let with_keys =
+        Vec::from_iter(existing.iter().filter(|topic| topic.keys().next().is_some() || topic.lacks_partitions()));
+    let keys = with_keys.iter().flat_map(|topic| topic.keys()).chain(TOPIC_RETENTION_KEYS);
+    let keys = Vec::from_iter(BTreeSet::from_iter(keys));
     let resources = Vec::from_iter(with_keys.iter().map(|topic| ConfigResource::Topic(topic.name())));
     let mut values = connection.read_own_configs(&resources, &keys).await?;
     for topic in &mut existing {
         topic.found.values = values.remove(topic.name()).unwrap_or_default();
-        topic.plan = plan_topic(topic.declared, &topic.found, None);
     }
     Ok((existing, missing))
 }
@@ -236,30 +236,44 @@ async fn write_configs(
     Ok(all)
 }
 
-/// The defaults of each broker for the keys that decide the retention. Pools can differ. `None` unless all respond.
-async fn read_defaults(context: &SidecarContext) -> Option<Vec<ConfigValues>> {
-    let mut endpoints = ClusterEndpoints::default();
-    endpoints.refresh(context);
-    let mut by_node = BTreeMap::from_iter(endpoints.other_brokers);
-    by_node.insert(context.channels.node_id, endpoints.own_broker?);
+/// The different retentions of the brokers, with an empty one if no broker of some pool responds.
+async fn read_defaults(context: &SidecarContext) -> Vec<Retention> {
+    let cluster = context.controllers();
+    let brokers = Vec::from_iter(cluster.nodes.iter().filter(|node| node.pool.roles.is_broker()));
+    let node_ids = Vec::from_iter(brokers.iter().map(|node| node.node_id));
+    let responses = read_broker_configs(context, &node_ids, retention_in_use).await;
 
-    let brokers = context.controllers().node_config.brokers.clone();
-    let queries = brokers.into_iter().map(|node_id| {
-        let endpoint = by_node.remove(&node_id);
-        async move { Some(topic_defaults(&read_configs(&endpoint?, node_id, &[]).await.ok()?)) }
-    });
-    run_concurrently(MAX_CONCURRENT_BROKERS, queries).await.into_iter().collect()
+    let responding = brokers.iter().zip(&responses).filter(|(_, response)| response.is_some());
+    let known_pools = BTreeSet::from_iter(responding.map(|(node, _)| &node.pool.stateful_set));
+    let mut defaults = BTreeSet::from_iter(responses.iter().flatten().cloned());
+    if defaults.is_empty() || brokers.iter().any(|node| !known_pools.contains(&node.pool.stateful_set)) {
+        defaults.insert(Retention::new());
+    }
+    Vec::from_iter(defaults)
 }
 
-fn topic_defaults(of_broker: &[NodeConfig]) -> ConfigValues {
-    let value_of =
-        |key: String| Some(in_smallest_unit(&key, of_broker.iter().find(|one| one.key == key)?.value.as_ref()?));
-    let mut defaults = ConfigValues::from([(REMOTE_STORAGE.to_owned(), "false".to_owned())]);
-    for (key, broker_key) in kafka::topic_synonyms().filter(|(key, _)| decides_retention(key)) {
-        defaults
-            .extend(keys_in_all_units(broker_key).into_iter().find_map(value_of).map(|value| (key.to_owned(), value)));
+/// Asks the leaders of the topics that are to get more partitions. A topic that cannot be read may have records.
+async fn mark_empty_topics(context: &SidecarContext, topics: &mut [&mut ExistingTopic<'_>]) {
+    let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+    for topic in topics.iter().filter(|topic| topic.lacks_partitions()) {
+        for partition in &topic.found.partitions {
+            by_leader.entry(partition.leader).or_default().push((topic.name(), partition.index));
+        }
     }
-    defaults
+
+    let mut empty = BTreeSet::new();
+    for (node_id, endpoint) in ClusterEndpoints::brokers(context) {
+        let Some(led) = by_leader.get(&Some(node_id)) else { continue };
+        let Ok(mut connection) = open(&endpoint).await else { continue };
+        for partitions in led.chunks(OFFSETS_PER_REQUEST) {
+            let ends = connection.log_end_offsets(partitions).await.unwrap_or_default();
+            empty.extend(partitions.iter().zip(ends).filter(|(_, end)| *end == Ok(0)).map(|(partition, _)| *partition));
+        }
+        connection.close().await;
+    }
+    for topic in topics {
+        topic.found.is_empty = topic.found.partitions.iter().all(|one| empty.contains(&(topic.name(), one.index)));
+    }
 }
 
 impl<'a> ExistingTopic<'a> {
@@ -269,6 +283,17 @@ impl<'a> ExistingTopic<'a> {
 
     fn keys(&self) -> impl Iterator<Item = &str> {
         self.declared.config.keys().chain(self.found.record.keys()).map(String::as_str)
+    }
+
+    fn lacks_partitions(&self) -> bool {
+        self.declared
+            .partitions
+            .is_some_and(|count| usize::try_from(count).is_ok_and(|count| count > self.found.partitions.len()))
+    }
+
+    fn is_held(&self) -> bool {
+        let mut differences = self.plan.differences.iter();
+        differences.any(|one| matches!(one, TopicDifference::ShorterRetention { .. } | TopicDifference::MovedKeys(_)))
     }
 
     fn needs_write(&self) -> bool {
