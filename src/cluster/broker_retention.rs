@@ -68,8 +68,8 @@ pub fn with_held_retention(lines: &[PropertyLine], held: Option<&HeldChange>) ->
 /// The first part of a message about the held change of a broker.
 pub fn describe_held_retention(change: &HeldChange) -> String {
     format!(
-        "the change of {} deletes records, so this broker keeps its longer retention. To cancel the change, restore the \
-         old value",
+        "the change of {} deletes records, so this broker keeps its longer retention. To keep that for good, set the \
+         longer value",
         change.describe()
     )
 }

@@ -37,10 +37,11 @@ impl StartRetention {
 
         // A disk on which Kafka has never run has no records to lose.
         let noted = if found.has_records() { note.read() } else { Ok(None) };
+        let has_partitions = found.dirs.iter().filter_map(|dir| dir.contents()).any(|dir| !dir.partitions.is_empty());
         let disk = match &noted {
             Err(_) => BrokerDisk::DamagedNote,
             Ok(_) if found.has_records() && DiskNote::read(storage).has_log_dirs() => BrokerDisk::MissingNote,
-            Ok(_) if found.has_records() || !inputs.cluster.is_formed() => BrokerDisk::OfKnownPool,
+            Ok(_) if has_partitions || !inputs.cluster.is_formed() => BrokerDisk::OfKnownPool,
             Ok(_) => BrokerDisk::OfAnyPool,
         };
         let stored = match &noted {

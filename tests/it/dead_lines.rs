@@ -80,42 +80,11 @@ async fn controllers_do_not_replace_the_min_isr_of_the_brokers() {
 }
 
 #[tokio::test]
-async fn new_role_wakes_no_line() {
-    let day = "combined: {log.retention.hours: 24}";
-    let one_broker = BROKERS.replace("replicas: 3", "replicas: 1");
-    let with_new_role = one_broker.replace("[broker]", "[broker, controller]");
-    let before = |properties| settings(&[CONTROLLERS, &one_broker], properties);
-    let after = |properties| settings(&[CONTROLLERS, &with_new_role], properties);
-
-    assert_refused(&before(day), &after(day), "remove `log.retention.hours: 24` from properties.combined").await;
-    commit(&before(day), &after("")).await.unwrap();
-    commit(&after(""), &after(day)).await.unwrap();
-}
-
-#[tokio::test]
-async fn pool_that_replaces_another_at_once_keeps_no_less() {
-    let old_pool = BROKERS.replace("more", "old").replace("1000", "2000");
-    let objects = running(&[CONTROLLERS, &old_pool], &[&set("old", &[("KAFKA_LOG_RETENTION_HOURS", "-1")])]);
-    let before = config_map(&settings(&[CONTROLLERS, &old_pool], ""));
-
-    let replaced = config_map(&settings(&[CONTROLLERS, BROKERS], ""));
-    let refusal = update_beside(&objects, "configmaps", &before, &replaced).await.unwrap_err();
-    assert!(refusal.contains("keep old in the settings until the new pool exists"), "{refusal}");
-
-    let added = config_map(&settings(&[CONTROLLERS, &old_pool, BROKERS], ""));
-    update_beside(&objects, "configmaps", &before, &added).await.unwrap();
-    update_beside(&objects, "configmaps", &added, &replaced).await.unwrap_err();
-
-    objects.put("/apis/apps/v1/namespaces/prod/statefulsets/more", set("more", &[("KAFKA_LOG_RETENTION_HOURS", "-1")]));
-    update_beside(&objects, "configmaps", &added, &replaced).await.unwrap();
-}
-
-#[tokio::test]
 async fn stateful_set_that_returns_is_no_new_pool() {
     let objects = running(&[COMBINED, BROKERS], &[&set("events", &[("KAFKA_LOG_RETENTION_HOURS", "-1")])]);
     let again = set("more", &[("KAFKA_LOG_RETENTION_DAYS", "9")]);
     let refusal = update_beside(&objects, "statefulsets", &Value::Null, &again).await.unwrap_err();
-    assert!(refusal.contains("KAFKA_LOG_RETENTION_DAYS") && refusal.contains("new pool more"), "{refusal}");
+    assert!(refusal.contains("KAFKA_LOG_RETENTION_DAYS"), "{refusal}");
 
     let put = |resource: &str, name: &str| {
         let metadata = json!({"name": name, "labels": {"kraftlet.dev/cluster": "events"}});
@@ -125,18 +94,7 @@ async fn stateful_set_that_returns_is_no_new_pool() {
     put("persistentvolumeclaims", "data-redis-more-1");
     assert_eq!(create().await.unwrap_err(), refusal);
 
-    // It may have been created in advance, unless the other pool starts too.
     put("persistentvolumeclaims", "data-more-1");
-    assert!(!create().await.unwrap_err().contains("KAFKA_LOG_RETENTION_DAYS"));
-    let set_available = |count: u32| {
-        let path = "/apis/apps/v1/namespaces/prod/statefulsets/events";
-        objects.edit(path, |set| set["status"]["availableReplicas"] = json!(count));
-    };
-    set_available(0);
-    create().await.unwrap();
-
-    set_available(3);
-    put("pods", "more-0");
     create().await.unwrap();
 }
 
@@ -170,6 +128,7 @@ fn node_with_a_dead_line_restarts_and_doctor_fails() {
     // For the plugin's `doctor`.
     let _sidecar = start_sidecar(&cluster, &[]);
     status_with(&cluster, "broker.properties) reaches no node");
+    status_with(&cluster, "PropertyNotApplied");
 }
 
 #[tokio::test]
@@ -180,28 +139,26 @@ async fn dead_variable_is_refused_after_any_number_of_others() {
     let stored = set("events", &[]);
     let formed = running(&[COMBINED], &[&stored]);
 
-    for (others, want) in [(255, "KAFKA_LOG_RETENTION_DAYS"), (256, "257 properties are new or changed")] {
+    for others in [0, 900] {
         let names = Vec::from_iter((0..others).map(|number| format!("KAFKA_A_PLUGIN_{number}")));
         let mut variables = Vec::from_iter(names.iter().map(|name| (name.as_str(), "1")));
         variables.push(("KAFKA_LOG_RETENTION_DAYS", "9"));
 
         for (objects, old) in [(&unformed, &Value::Null), (&formed, &stored)] {
             let refusal = update_beside(objects, "statefulsets", old, &set("events", &variables)).await.unwrap_err();
-            assert!(refusal.contains(want), "{others}: {refusal}");
+            assert!(refusal.contains("KAFKA_LOG_RETENTION_DAYS"), "{others}: {refusal}");
         }
     }
 }
 
 #[tokio::test]
-async fn many_properties_are_admitted_in_several_changes() {
+async fn many_properties_are_checked_in_one_change() {
     let with = |count| {
         let lines = Vec::from_iter((0..count).map(|number| format!("a.plugin.{number}: 1")));
         settings(&[COMBINED], &format!("all: {{{}}}", lines.join(", ")))
     };
-    assert_refused(&with(0), &with(257), "want at most 256 in one change").await;
-
-    commit(&with(0), &with(256)).await.unwrap();
-    commit(&with(256), &with(512)).await.unwrap();
+    commit(&with(0), &with(999)).await.unwrap();
+    assert_refused(&with(0), &with(999).replace("a.plugin.998", "log.retention.days"), "log.retention.days").await;
 }
 
 #[test]

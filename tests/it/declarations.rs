@@ -55,7 +55,7 @@ fn check_refuses_entries_that_stop_no_node() {
 }
 
 #[tokio::test]
-async fn value_that_keeps_less_gets_a_warning() {
+async fn shorter_retention_gets_a_warning() {
     for (old, new, want) in [
         ("retention.ms: 2", "retention.ms: 1", true),
         ("retention.ms: 1", "retention.ms: -1", false),
@@ -67,7 +67,7 @@ async fn value_that_keeps_less_gets_a_warning() {
         ("segment.ms: 2", "segment.ms: 1", false),
     ] {
         let [old, new] = [old, new].map(|config| format!("topics: [{{name: a, config: {{{config}}}}}]"));
-        assert_eq!(commit(&old, &new).await.unwrap().concat().contains("DELETES records"), want, "{new}");
+        assert_eq!(commit(&old, &new).await.unwrap().concat().contains("deletes records"), want, "{new}");
     }
 }
 

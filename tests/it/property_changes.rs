@@ -78,7 +78,7 @@ async fn only_an_added_invalid_value_is_refused() {
 #[tokio::test]
 async fn unknown_key_in_former_settings_skips_no_check() {
     let old = format!("later: {{a: 1}}\n{}", all(MONTH));
-    assert_refused(&old, "", &format!("write `{MONTH}`")).await;
+    assert!(commit(&old, "").await.unwrap().concat().contains("from 30d to 7d deletes records"));
     let with_id = |settings: &str, id: &str| format!("{settings}\nclusterId: {id}\nformed: true");
     let other_id = with_id(&all(MONTH), "JEXY6aqzQY-32P5TStzaFg");
     assert_refused(&with_id(&old, "q0vKzSbHQm6oXGrJv8mYmA"), &other_id, "clusterId would change").await;
@@ -91,7 +91,8 @@ async fn misspelt_key_in_former_settings_may_only_be_corrected() {
     let misspelt = dirs.replace("logDirs", "logdirs");
     commit(&misspelt, dirs).await.unwrap();
     assert_refused(&misspelt, "", "/var/lib/kafka/data/own").await;
-    assert_refused(&all(MONTH).replace("properties", "propertes"), "", &format!("write `{MONTH}`")).await;
+    let found = commit(&all(MONTH).replace("properties", "propertes"), "").await.unwrap().concat();
+    assert!(found.contains("from 30d to 7d deletes records"), "{found}");
 }
 
 #[tokio::test]
@@ -104,38 +105,26 @@ async fn change_of_unreadable_settings_has_a_warning() {
 }
 
 #[tokio::test]
-async fn retention_is_not_dropped_without_a_new_one() {
-    let both = "PropertiesUnused,RetentionDropped";
-    for (new, reasons) in [
-        (String::new(), "RetentionDropped"),
-        (all("log.retention.huors: 720"), both),
-        (all("log.retention.days: 60"), both),
-        (all("retention.ms: -1"), both),
-        (format!("properties: {{broker: {{{MONTH}}}}}"), both),
+async fn retention_does_not_move_to_a_key_without_effect() {
+    for new in [
+        all("log.retention.huors: 720"),
+        all("log.retention.days: 60"),
+        all("retention.ms: -1"),
+        format!("properties: {{broker: {{{MONTH}}}}}"),
     ] {
-        assert_refused(&all(MONTH), &new, &format!("write `{MONTH}`")).await;
-        assert_acceptable(&all(MONTH), &new, reasons).await;
+        assert_acceptable(&all(MONTH), &new, "PropertiesUnused").await;
     }
-
-    let offsets = "offsets.retention.minutes: 10081";
-    assert_refused(
-        &all(offsets),
-        "",
-        &format!("default `offsets.retention.minutes: 10080`. To keep the records, write `{offsets}`"),
-    )
-    .await;
-    assert_acceptable(&all(offsets), "", "RetentionDropped").await;
-
-    let day = "log.retention.hours: 24";
-    assert_refused(&all("log.cleanup.policy: compact"), "", "write `log.cleanup.policy: compact`").await;
-    assert_refused(&all(&format!("{day}, log.retention.ms: -1")), &all(day), "write `log.retention.ms: -1`").await;
-    assert_refused(&format!("properties: {{all: {{{day}}}, combined: {{{MONTH}}}}}"), &all(day), MONTH).await;
 }
 
 #[tokio::test]
-async fn named_retention_gets_a_warning_if_it_keeps_less() {
+async fn shorter_retention_gets_a_warning() {
     for (old, new, is_shorter) in [
         (MONTH, "log.retention.ms: 604800000", true),
+        (MONTH, "", true),
+        ("log.cleanup.policy: compact", "", true),
+        ("log.retention.hours: 24, log.retention.ms: -1", "log.retention.hours: 24", true),
+        ("offsets.retention.minutes: 10081", "", true),
+        ("", "log.local.retention.ms: 3600000", false),
         ("log.retention.ms: 604800000", "", false),
         ("", "log.retention.bytes: 1000000000", true),
         ("log.retention.bytes: 1000000000", "", false),
@@ -202,6 +191,13 @@ async fn line_behind_a_variable_is_named_and_may_go() {
 
     let refusal = update_beside(&objects, "configmaps", &month, &longer).await.unwrap_err();
     assert!(refusal.contains("is hidden by `log.retention.hours: 720` (env KAFKA_LOG_RETENTION_HOURS)"), "{refusal}");
+
+    // The chart may remove the variable in the same upgrade.
+    let mut of_chart = longer.clone();
+    of_chart["metadata"]["annotations"] = json!({"kraftlet.dev/settings-revision": "1a"});
+    let found = update_beside(&objects, "configmaps", &month, &of_chart).await.unwrap().concat();
+    assert!(found.contains("unless the variables change too, `log.retention.hours: 2000`"), "{found}");
+
     let found = update_beside(&objects, "configmaps", &month, &shorter).await.unwrap().concat();
     assert!(
         found.contains("is hidden by log.retention.hours (env KAFKA_LOG_RETENTION_HOURS) in pool events"),
@@ -211,52 +207,35 @@ async fn line_behind_a_variable_is_named_and_may_go() {
 }
 
 #[tokio::test]
-async fn variable_of_a_retention_goes_only_beside_a_line() {
-    for (line, is_admitted) in [("", false), ("log.retention.hours: 24", false), (MONTH, true)] {
+async fn lost_variable_of_a_retention_gets_a_warning() {
+    for (line, is_shorter) in [("", true), ("log.retention.hours: 24", true), (MONTH, false)] {
         let objects = FakeApiObjects::default();
         objects.put("/api/v1/namespaces/prod/configmaps/events", config_map(&all(line)));
-        let result = update_beside(&objects, "statefulsets", &set_with_variable(), &example("StatefulSet")).await;
-        assert_eq!(result.is_ok(), is_admitted, "{result:?}");
-        assert!(result.err().is_none_or(|refusal| refusal.contains(MONTH)));
-
-        let mut accepted = example("StatefulSet");
-        accepted["spec"]["template"]["metadata"]["annotations"]["kraftlet.dev/accept"] = json!("RetentionDropped");
-        update_beside(&objects, "statefulsets", &set_with_variable(), &accepted).await.unwrap();
+        let found = update_beside(&objects, "statefulsets", &set_with_variable(), &example("StatefulSet")).await;
+        assert_eq!(found.unwrap().concat().contains("deletes records"), is_shorter, "{line}");
     }
 }
 
 #[tokio::test]
-async fn forgotten_annotation_admits_no_second_drop() {
-    let [old, new] = [MONTH, ""].map(|line| {
+async fn forgotten_annotation_admits_no_second_misspelling() {
+    let [old, new] = [MONTH, "log.retention.days: 60"].map(|line| {
         let mut accepted = config_map(&all(line));
-        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "RetentionDropped"});
+        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "PropertiesUnused"});
         accepted
     });
     assert!(update(&old, &new, Some(true)).await.unwrap_err().contains("Add it in this same change"));
 }
 
-/// The case `kubernetes/undo` runs these commands.
+/// The case `kubernetes/rollbacks` runs this command.
 #[tokio::test]
 async fn refused_rollback_names_a_command_of_helm() {
-    let of_release = "meta.helm.sh/release-name";
-    let restore = "helm rollback events REVISION -n prod --no-hooks";
-    let complete = r#""$values" --set-json 'settings.properties.all.log\.retention\.hours="720"'`"#;
-    let old = config_map(&all(&format!("{MONTH}, log.cleaner.delete.retention.ms: 1")));
-    for (annotation, value, lines, want) in [
-        (of_release, "events", "num.partitions: 2", Some(complete)),
-        (of_release, "events", "log.retention.bytes: 5000000", Some(restore)),
-        (of_release, "events", "message.max.bytes: 10MB", Some(restore)),
-        ("helm.sh/hook", "pre-upgrade", "", None),
-    ] {
-        let mut new = config_map(&all(lines));
+    for (annotation, value, want) in
+        [("meta.helm.sh/release-name", "events", true), ("helm.sh/hook", "pre-upgrade", false)]
+    {
+        let mut new = config_map(&all("message.max.bytes: 10MB"));
         new["metadata"]["annotations"] = json!({"kraftlet.dev/chart": "events/kafka", annotation: value});
-
-        let refusal = update(&old, &new, Some(true)).await.unwrap_err();
-        assert_eq!([complete, restore].into_iter().find(|command| refusal.contains(command)), want, "{refusal}");
-
-        // The earlier variable would hide the line.
-        new["metadata"]["annotations"]["kraftlet.dev/retention-variables"] = json!("events/KAFKA_LOG_RETENTION_HOURS");
-        assert_eq!(update(&old, &new, Some(true)).await.unwrap_err().contains(restore), want.is_some());
+        let refusal = update(&config_map(""), &new, Some(true)).await.unwrap_err();
+        assert_eq!(refusal.contains("helm rollback events REVISION -n prod --no-hooks"), want, "{refusal}");
     }
 }
 
@@ -305,7 +284,7 @@ async fn change_may_not_leave_tokens_unverified() {
 }
 
 #[tokio::test]
-async fn last_acl_stays_if_a_variable_allows_everyone() {
+async fn last_acl_is_reported_if_a_variable_allows_all() {
     let objects = FakeApiObjects::default();
     let mut set = example("StatefulSet");
     set["spec"]["template"]["spec"]["containers"][0]["env"] =
@@ -313,8 +292,8 @@ async fn last_acl_stays_if_a_variable_allows_everyone() {
     objects.put("/apis/apps/v1/namespaces/prod/statefulsets/events", set);
 
     let old = config_map("clients: {allow: [{principal: 'User:CN=a', consume: [a]}]}");
-    let refusal = update_beside(&objects, "configmaps", &old, &config_map("")).await.unwrap_err();
-    assert!(refusal.contains("is open to all"), "{refusal}");
+    let found = update_beside(&objects, "configmaps", &old, &config_map("")).await.unwrap().concat();
+    assert!(found.contains("opens the topic \"a\" to all"), "{found}");
 }
 
 #[tokio::test]

@@ -1,10 +1,10 @@
-//! No start lets a retention fall without a new line, and no new cluster ignores a key for its records.
+//! No start shortens a retention, and no new cluster ignores a key for its records.
 
 use std::fs;
 use std::process::Output;
 
 use kraftlet::cluster::{live_revision, parse_settings};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::support::injected_manifests::{injected, replaced, template};
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
@@ -13,6 +13,7 @@ use crate::support::wait::wait_for;
 
 const MANIFESTS: &str = include_str!("../fixtures/inject/combined.yaml");
 const NOTE: &str = "pods/demo-0/data/kraftlet-retention.json";
+const TIME: &str = "log.retention.ms";
 const FOR_EVER: &str = "log.retention.hours: -1";
 
 fn set_properties(cluster: &LocalCluster, properties: &str) {
@@ -44,89 +45,107 @@ fn used_node() -> LocalCluster {
     cluster
 }
 
+/// What `init` has written for `key` after it has printed `output`, if it has held that back.
+#[track_caller]
+fn held_value(cluster: &LocalCluster, output: &Output, key: &str) -> Option<String> {
+    assert_exit(output, 0, &[]);
+    let file = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
+    let value = file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    text(&output.stdout).contains("this broker keeps its longer retention").then(|| value.unwrap().to_owned())
+}
+
 #[test]
-fn fall_to_a_default_needs_one_of_two_lines() {
-    for (former, default) in [
-        (FOR_EVER, "log.retention.hours: 168"),
-        ("log.retention.ms: 604800001", "log.retention.ms: 604800000"),
-        ("log.cleanup.policy: compact", "log.cleanup.policy: delete"),
-        ("log.cleaner.min.compaction.lag.ms: 5", "log.cleaner.min.compaction.lag.ms: 0"),
-        ("offsets.retention.minutes: 43200", "offsets.retention.minutes: 10080"),
+fn broker_starts_with_its_stored_retention() {
+    for (former, shorter, key, want) in [
+        (FOR_EVER, "log.retention.hours: 168", TIME, "-1"),
+        ("log.retention.ms: 604800001", "log.retention.ms: 604800000", TIME, "604800001"),
+        ("log.cleaner.min.compaction.lag.ms: 5", "num.partitions: 2", "log.cleaner.min.compaction.lag.ms", "5"),
+        ("offsets.retention.minutes: 43200", "offsets.retention.minutes: 1", "offsets.retention.minutes", "43200"),
     ] {
         let cluster = used_node();
-        assert_exit(&init_with(&cluster, former), 0, &[]);
-
-        let before = cluster.files("pods");
-        let want =
-            [&format!("records, write `{former}` in"), &format!("them, write `{default}` in"), "[RetentionDropped]"];
-        assert_exit(&init_with(&cluster, ""), 2, &want);
-        assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 2, &want);
-        assert!(cluster.files("pods") == before);
-
-        for lines in [former, default, ""] {
-            assert_exit(&init_with(&cluster, lines), 0, &[]);
+        assert_eq!(held_value(&cluster, &init_with(&cluster, former), key), None);
+        for lines in [shorter, ""] {
+            assert_eq!(held_value(&cluster, &init_with(&cluster, lines), key).unwrap(), want);
         }
+
+        let explained = text(&cluster.run(&["explain"], &[POD_VARIABLE]).stdout);
+        assert!(
+            explained.contains("keeps its longer retention") && explained.contains("The file is up to date"),
+            "{explained}"
+        );
+        assert!(!text(&cluster.run(&["doctor"], &[POD_VARIABLE]).stdout).contains("RestartPending"));
+        assert_eq!(held_value(&cluster, &init_with(&cluster, former), key), None);
     }
 }
 
 #[test]
-fn lost_variable_or_file_is_refused() {
+fn policy_and_limits_are_held_together() {
     let cluster = used_node();
-    assert_exit(&cluster.init(&[POD_VARIABLE, ("KAFKA_LOG_RETENTION_HOURS", "-1")]), 0, &[]);
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &[FOR_EVER]);
+    let output = init_with(&cluster, &format!("log.cleanup.policy: compact, {FOR_EVER}"));
+    assert_eq!(held_value(&cluster, &output, "log.cleanup.policy").unwrap(), "delete");
+    assert_eq!(held_value(&cluster, &output, TIME).unwrap(), "604800000");
+}
+
+#[test]
+fn lost_variable_or_file_deletes_nothing() {
+    let cluster = used_node();
+    assert_exit(&cluster.init(&[POD_VARIABLE, ("KAFKA_LOG_RETENTION_HOURS", "720")]), 0, &[]);
+    assert_eq!(held_value(&cluster, &cluster.init(&[POD_VARIABLE]), TIME).unwrap(), "2592000000");
 
     fs::create_dir(cluster.path("properties")).unwrap();
     fs::write(cluster.path("properties/all.properties"), "log.retention.minutes=-1").unwrap();
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
+    assert_eq!(held_value(&cluster, &cluster.init(&[POD_VARIABLE]), TIME), None);
     fs::remove_file(cluster.path("properties/all.properties")).unwrap();
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["log.retention.minutes: -1", "log.retention.minutes: 10080"]);
+    assert_eq!(held_value(&cluster, &cluster.init(&[POD_VARIABLE]), TIME).unwrap(), "-1");
 }
 
 #[test]
-fn start_that_loses_no_record_is_not_refused() {
-    let cluster = used_node();
-    assert!(!cluster.path(NOTE).exists());
-    for lines in ["log.retention.hours: 24, log.retention.bytes: 5000000", "log.retention.hours: 168", ""] {
-        assert_exit(&init_with(&cluster, lines), 0, &[]);
-    }
-
+fn disk_without_records_takes_any_retention() {
     let never_used = single_node();
-    for lines in [FOR_EVER, ""] {
-        assert_exit(&init_with(&never_used, lines), 0, &[]);
+    for lines in [FOR_EVER, "log.retention.hours: 1"] {
+        assert_eq!(held_value(&never_used, &init_with(&never_used, lines), TIME), None);
     }
 }
 
 #[test]
-fn reference_may_keep_any_time() {
+fn disk_of_0_10_0_without_a_note_has_the_defaults() {
+    let cluster = used_node();
+    fs::remove_file(cluster.path(NOTE)).unwrap();
+    assert_eq!(held_value(&cluster, &init_with(&cluster, "log.retention.hours: 1"), TIME).unwrap(), "604800000");
+}
+
+#[test]
+fn changed_reference_is_not_applied() {
     let cluster = used_node();
     let provider = "config.providers: env, config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider";
-    for (line, exit) in [
-        (FOR_EVER, 0),
-        ("log.retention.hours: '${env:HOURS}', log.retention.bytes: '${env:BYTES}'", 0),
-        ("log.retention.hours: '${env:HOURS}'", 0),
-        ("", 2),
-        ("log.retention.hours: 168", 0),
-    ] {
-        assert_exit(&init_with(&cluster, &format!("{provider}, {line}")), exit, &[]);
+    let output = init_with(&cluster, &format!("{provider}, log.retention.hours: '${{env:HOURS}}'"));
+    assert_eq!(held_value(&cluster, &output, TIME).unwrap(), "604800000");
+
+    write_note_of_format_1(&cluster, None, "${env:HOURS}");
+    for (line, is_held) in [("'${env:HOURS}'", false), ("168", true), ("'${env:OTHER}'", true), ("-1", false)] {
+        let output = init_with(&cluster, &format!("{provider}, log.retention.hours: {line}"));
+        assert_eq!(held_value(&cluster, &output, TIME).is_some(), is_held, "{line}");
     }
 }
 
 #[test]
-fn damaged_note_is_reported_and_kept() {
+fn broker_with_a_damaged_note_deletes_nothing() {
     let cluster = used_node();
     let damaged = r#"{"formatVersion": 1, "properties": {"log.retention.hours": "7"#;
     fs::write(cluster.path(NOTE), damaged).unwrap();
 
-    let output = init_with(&cluster, FOR_EVER);
-    assert_exit(&output, 0, &[]);
+    let output = init_with(&cluster, "log.retention.bytes: 5000000");
+    for key in [TIME, "log.retention.bytes"] {
+        assert_eq!(held_value(&cluster, &output, key).unwrap(), "-1");
+    }
     for printed in [output.stdout, cluster.run(&["doctor"], &[POD_VARIABLE]).stdout] {
         assert!(text(&printed).contains("kraftlet-retention.json cannot be read"), "{}", text(&printed));
     }
     assert_eq!(fs::read_to_string(cluster.path(NOTE)).unwrap(), damaged);
 
-    fs::remove_file(cluster.path(NOTE)).unwrap();
-    assert_exit(&init_with(&cluster, FOR_EVER), 0, &[]);
-    assert_exit(&init_with(&cluster, ""), 2, &["[RetentionDropped]"]);
+    // The longest approval fits into a condition.
+    let _sidecar = start_sidecar(&cluster, &[]);
+    status_with(&cluster, r#"offsets.retention.minutes: \"10080\"}, expires: \"2"#);
 }
 
 #[test]
@@ -147,70 +166,43 @@ fn note_that_cannot_be_written_is_a_warning() {
     assert!(text(&output.stdout).contains("warning: the retention is not noted"), "{}", text(&output.stdout));
 }
 
+/// Without an id, the note is of this cluster.
+fn write_note_of_format_1(cluster: &LocalCluster, id: Option<&str>, hours: &str) {
+    let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
+    let id = id.or_else(|| settings.lines().find_map(|line| line.strip_prefix("clusterId: ")));
+    let note = json!({"formatVersion": 1, "clusterId": id, "properties": {"log.retention.hours": hours}});
+    fs::write(cluster.path(NOTE), note.to_string()).unwrap();
+}
+
 #[test]
 fn note_of_format_1_is_read() {
     let cluster = used_node();
-    let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
-    let own_id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
-    for (id, exit) in [(own_id, 2), ("q0vKzSbHQm6oXGrJv8mYmA", 0)] {
-        let note = json!({"formatVersion": 1, "clusterId": id, "properties": {"log.retention.hours": "720"}});
-        fs::write(cluster.path(NOTE), note.to_string()).unwrap();
-        assert_exit(&cluster.init(&[POD_VARIABLE]), exit, &[]);
+    for (id, want) in [(None, Some("2592000000")), (Some("q0vKzSbHQm6oXGrJv8mYmA"), None)] {
+        write_note_of_format_1(&cluster, id, "720");
+        assert_eq!(held_value(&cluster, &cluster.init(&[POD_VARIABLE]), TIME).as_deref(), want);
     }
 }
 
 #[test]
-fn way_out_of_format_1_changes_no_other_pool() {
-    let cluster = used_node();
-    let settings = fs::read_to_string(cluster.path("cluster.yaml")).unwrap();
-    let own_id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
-    let note = json!({"formatVersion": 1, "clusterId": own_id, "properties": {"log.retention.ms": "2592000000"}});
-    fs::write(cluster.path(NOTE), note.to_string()).unwrap();
-    cluster.edit(
-        "last: 253}",
-        "last: 9}\n- {statefulSet: more, roles: [broker], replicas: 1, nodeIds: {first: 10, last: 19}}",
-    );
-    cluster.edit("formed: false", "formed: true");
-
-    let variable = ("KAFKA_LOG_RETENTION_MS", "2592000000");
-    assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &[&format!("records, write `{}={}`", variable.0, variable.1)]);
-    assert_exit(&cluster.init(&[POD_VARIABLE, variable]), 0, &[]);
-}
-
-#[test]
-fn live_change_is_noted_and_its_removal_is_not() {
+fn live_extension_is_noted_and_its_revert_is_held() {
     let cluster = used_node();
     let _sidecar = start_sidecar(&cluster, &[]);
     let settings = parse_settings("", &fs::read(cluster.path("cluster.yaml")).unwrap()).unwrap();
     status_with(&cluster, &json!(live_revision(&settings)).to_string());
-    let commit = |lines: &str, want: Value| {
-        set_lines(&cluster, lines);
-        wait_for(&format!("the note {want}"), || {
-            let note: Value = serde_json::from_slice(&fs::read(cluster.path(NOTE)).ok()?).ok()?;
-            assert_eq!(note["properties"], json!({}), "0.10.0 cannot read a note without this key");
-            let lines = note["lines"].as_array()?.iter();
-            let noted = Value::from_iter(lines.map(|line| (line["key"].as_str().unwrap(), line["value"].clone())));
-            (noted == want).then_some(())
-        });
-    };
 
-    // The key for offsets needs a restart.
-    let noted = |policy| json!({"log.retention.ms": "-1", "log.retention.hours": "24", "log.cleanup.policy": policy});
-    commit(
-        "log.retention.ms: -1, log.retention.hours: 24, log.cleanup.policy: compact, offsets.retention.minutes: 43200",
-        noted("compact"),
-    );
-    commit("log.retention.hours: 24, log.cleanup.policy: delete", noted("delete"));
+    // The key for offsets needs a restart, so its extension does not count yet.
+    set_lines(&cluster, "log.retention.hours: 720, offsets.retention.minutes: 43200");
+    let note = wait_for("the note of the extension", || {
+        fs::read_to_string(cluster.path(NOTE)).ok().filter(|note| note.contains("2592000000"))
+    });
+    assert!(note.contains(r#""properties": {}"#), "0.10.0 cannot read a note without this key");
 
-    assert_exit(
-        &cluster.run(&["explain"], &[POD_VARIABLE]),
-        2,
-        &["`log.retention.hours: 24` (settings properties.all), which was hidden"],
-    );
     set_lines(&cluster, "");
-    assert_exit(&cluster.run(&["explain"], &[POD_VARIABLE]), 2, &["To keep the records, write `log.retention.ms: -1`"]);
-    let findings = text(&cluster.run(&["doctor"], &[POD_VARIABLE]).stdout);
-    assert!(findings.contains("RetentionDropped"), "{findings}");
+    status_with(&cluster, "the change of log.retention.ms from 30d to 7d deletes records");
+    for command in ["status", "doctor", "explain"] {
+        let printed = text(&cluster.run(&[command], &[POD_VARIABLE]).stdout);
+        assert!(printed.contains("from 30d to 7d deletes records"), "{printed}");
+    }
 }
 
 #[test]

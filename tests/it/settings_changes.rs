@@ -344,52 +344,52 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
     for (old, new, want) in [
         (open, &with_right("'*'"), "locks out all clients"),
         (open, &String::new(), "locks out all clients"),
-        (&with_right("a"), &open.to_owned(), "the topic \"a\" is open to all"),
-        (&with_right("a*"), &with_right("ab"), "the topic \"a*\" is open to all"),
-        (&with_right("a").replace(open, ""), &open.to_owned(), "is open to all"),
         (&with_right("a*"), &with_right("a*, b"), "the topic \"b\""),
         (&without_certificates, &anonymous, "any client of listener CLIENT"),
         ("superUsers: ['User:ANONYMOUS']", &anonymous, "any client of listener CLIENT"),
     ] {
         assert_refused(old, new, want).await;
-        // The revert of a first ACL removes a last one.
-        assert_eq!(commit(new, old).await.is_ok(), !new.contains("allow:") && !old.contains("allow:"), "{old}");
+        commit(new, old).await.unwrap();
         commit(new, &format!("{new}\nstrictProperties: true")).await.unwrap();
 
         let mut accepted = config_map(new);
-        let reason = if want.contains("open to all") { "ResourceOpenedToAll" } else { "OtherClientsAffected" };
-        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": reason});
+        accepted["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
         update(&config_map(old), &accepted, Some(true)).await.unwrap();
     }
 
     commit(&with_right("a*"), &with_right("a*, ab")).await.unwrap();
-    commit(&with_right("a*, ab"), &with_right("a*")).await.unwrap();
-    commit(&with_right("a").replace("]}]", "], keepAcls: true}]"), open).await.unwrap();
-}
-
-#[tokio::test]
-async fn annotation_of_a_first_acl_admits_no_removal_of_a_last() {
-    for value in ["true", "'${env:OPEN}'"] {
-        let accepted = |topics: &str| {
-            let mut map = config_map(&format!(
-                "properties: {{all: {{allow.everyone.if.no.acl.found: {value}}}}}\n\
-                 clients: {{allow: [{{principal: 'User:CN=a', consume: [{topics}]}}]}}"
-            ));
-            map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected,ResourceOpenedToAll"});
-            map
-        };
-        update(&accepted("a"), &accepted("a, b"), Some(true)).await.unwrap();
-        let refusal = update(&accepted("a, b"), &accepted("a"), Some(true)).await.unwrap_err();
-        assert!(
-            refusal.contains("is open to all") && refusal.contains("an existing annotation is ignored"),
-            "{refusal}"
+    for (old, is_warned) in [
+        (with_right("a"), true),
+        (with_right("a").replace(open, ""), true),
+        (with_right("a").replace("]}]", "], keepAcls: true}]"), false),
+    ] {
+        assert_eq!(
+            commit(&old, open).await.unwrap().concat().contains("opens the topic \"a\" to all"),
+            is_warned,
+            "{old}"
         );
     }
 }
 
+#[tokio::test]
+async fn old_annotation_admits_no_anonymous_super_user() {
+    let accepted = |settings: &str| {
+        let mut map = config_map(settings);
+        map["metadata"]["annotations"] = json!({"kraftlet.dev/accept": "OtherClientsAffected"});
+        map
+    };
+    let before = listeners_with("9092", "9092, clientAuth: requested");
+    let anonymous = accepted(&format!("{before}superUsers: ['User:ANONYMOUS']"));
+    let refusal = update(&accepted(&before), &anonymous, Some(true)).await.unwrap_err();
+    assert!(refusal.contains("an existing annotation is ignored"), "{refusal}");
+
+    update(&accepted(&before), &config_map(&before), Some(true)).await.unwrap();
+    update(&config_map(&before), &anonymous, Some(true)).await.unwrap();
+}
+
 /// Each pattern is absent, stays, or is removed. Kafka opens a topic if no ACL matches its name.
 #[tokio::test]
-async fn removal_is_refused_exactly_if_it_opens_a_topic() {
+async fn removal_is_reported_exactly_if_it_opens_a_topic() {
     let patterns = ["*", "a*", "ab*", "ab"];
     let settings = |topics: &[&str]| {
         let entries = Vec::from_iter(topics.iter().map(|one| json!({"principal": "User:CN=a", "consume": [one]})));
@@ -406,7 +406,8 @@ async fn removal_is_refused_exactly_if_it_opens_a_topic() {
             Vec::from_iter(chosen.map(|(pattern, _)| *pattern))
         });
         let opens = ["x", "ax", "abx", "ab"].iter().any(|name| has_acl(&old, name) && !has_acl(&new, name));
-        assert_eq!(commit(&settings(&old), &settings(&new)).await.is_err(), opens, "{old:?} to {new:?}");
+        let warnings = commit(&settings(&old), &settings(&new)).await.unwrap().concat();
+        assert_eq!(warnings.contains("[ResourceOpenedToAll]"), opens, "{old:?} to {new:?}");
     }
 }
 

@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use kraftlet::kafka::NodeConfig;
 
 use crate::api_stand_in::ApiStandIn;
+use crate::cases::approvals::{expect_message, printed_approval, set_approvals};
 use crate::cases::doctor::expect_reasons;
 use crate::cases::effective_config::{
     expect_condition, expect_no_condition, node_id, run_printed_command, set_dynamic,
@@ -93,7 +94,7 @@ fn dedicated(context: &CaseContext<'_>, release: &str) -> Result<()> {
 
     refused_value_holds_back_no_other(&live)?;
     unused_lines_are_named(&live)?;
-    removal_waits_for_the_new_pod(&mut live)?;
+    removal_waits_for_its_approval(&mut live)?;
     limit_waits_for_its_policy(&live)?;
     only_a_person_shortens_a_value_by_hand(&live)
 }
@@ -122,8 +123,9 @@ fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
     let broker = live.cluster.first_broker()?;
     set_dynamic(broker, 9091, "log.local.retention.bytes", "2000000")?;
     live.commit("broker: {log.retention.bytes: 1000000, log.retention.minutes: 90}")?;
+    live.approve("to 1h 30m")?;
     live.expect(broker, RETENTION, "5400000")?;
-    let message = expect_condition(live.context, broker, "PropertyNotApplied")?;
+    let message = expect_message(live.context, broker, "is not changed")?;
     live.context.verify(
         "the condition has the key, Kafka's reason and the remedy",
         message.starts_with("log.retention.bytes")
@@ -145,17 +147,19 @@ fn unused_lines_are_named(live: &LiveCluster<'_>) -> Result<()> {
     live.expect_status("properties.combined: message.max.bytes reaches no broker")
 }
 
-fn removal_waits_for_the_new_pod(live: &mut LiveCluster<'_>) -> Result<()> {
-    live.commit("")?;
-    let broker = live.cluster.first_broker()?;
-    expect_condition(live.context, broker, "PropertyNotApplied")?;
-    live.expect_status("restart --only-pending")?;
-    live.expect(broker, RETENTION, "2592000000")?;
+fn removal_waits_for_its_approval(live: &mut LiveCluster<'_>) -> Result<()> {
+    live.commit("broker: {message.max.bytes: 3000000}")?;
+    expect_message(live.context, live.cluster.first_broker()?, "from 30d to 7d deletes records")?;
+    live.expect_on_brokers(RETENTION, "2592000000")?;
 
     live.cluster.stop_pod("broker-0")?;
-    let refusal = live.cluster.try_init("broker-0", &live.cluster.settings_file(), &[])?.output();
-    live.context.verify_observed("the new pod needs a named value", refusal.contains("hours: 168`"), &refusal)?;
-    live.commit("broker: {message.max.bytes: 3000000, log.retention.hours: 168}")?;
+    live.cluster.start_pod("broker-0")?;
+    live.expect_status("does not use all of them")?;
+    live.expect_on_brokers(RETENTION, "2592000000")?;
+    live.approve("from 30d to 7d")?;
+    live.expect_on_brokers(RETENTION, "604800000")?;
+
+    live.cluster.stop_pod("broker-0")?;
     live.cluster.start_pod("broker-0")?;
     live.expect_status("in force")?;
 
@@ -172,6 +176,8 @@ fn limit_waits_for_its_policy(live: &LiveCluster<'_>) -> Result<()> {
     set_dynamic(broker, 9091, "log.cleanup.policy", "delete")?;
     live.commit("broker: {message.max.bytes: 4000000, log.cleanup.policy: compact, log.retention.hours: 1}")?;
     live.expect(broker, "message.max.bytes", "4000000")?;
+    live.approve("from delete to compact")?;
+    expect_message(live.context, broker, "half of it could delete records")?;
     live.context
         .verify("the old policy does not get the new limit", read_config(broker, RETENTION)?.value.is_none())?;
 
@@ -185,7 +191,7 @@ fn only_a_person_shortens_a_value_by_hand(live: &LiveCluster<'_>) -> Result<()> 
     set_dynamic(broker, 9091, RETENTION, "-1")?;
     live.expect(broker, RETENTION, "-1")?;
 
-    live.commit("broker: {message.max.bytes: 3000000, log.retention.hours: 720}")?;
+    live.commit("broker: {message.max.bytes: 3000000, log.cleanup.policy: compact, log.retention.hours: 720}")?;
     expect_condition(live.context, broker, "PropertyNotApplied")?;
     live.expect(broker, RETENTION, "-1")?;
 
@@ -209,6 +215,12 @@ impl<'a> LiveCluster<'a> {
     fn commit(&self, properties: &str) -> Result<()> {
         self.context.note(format_args!("commit {properties}"));
         self.cluster.set_properties(properties)
+    }
+
+    /// Commits the approval in the first broker's message with this text.
+    fn approve(&self, change: &str) -> Result<()> {
+        let message = expect_message(self.context, self.cluster.first_broker()?, change)?;
+        set_approvals(&self.cluster, printed_approval(&message)?)
     }
 
     fn expect_on_brokers(&self, key: &str, want: &str) -> Result<()> {

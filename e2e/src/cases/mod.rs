@@ -45,6 +45,7 @@ pub(crate) mod saturated;
 pub(crate) mod verdicts;
 pub(crate) mod forgotten_throttle;
 pub(crate) mod live_properties;
+pub(crate) mod approvals;
 pub(crate) mod retention;
 pub(crate) mod declarations;
 pub(crate) mod companions;
@@ -144,6 +145,7 @@ pub(crate) fn all() -> Vec<TestCase> {
         mirror::cases(),
         live_properties::cases(),
         declarations::cases(),
+        approvals::cases(),
         retention::cases(),
         forgotten_throttle::cases(),
         property_oracle::cases(),

@@ -44,6 +44,7 @@ const GATE: &[&str] = &[
     "kafka/recover-quorum/once",
     "kafka/empty-disk/static",
     "kafka/live-properties/4.4.0-dedicated",
+    "kafka/approvals/",
     "kafka/retention/4.4.0/records",
     "kafka/rights/4.4.0",
     "kafka/declarations/4.4.0-dedicated",

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, peer_snapshots};
 use crate::base::{Reason, error_chain};
-use crate::cluster::is_retention;
+use crate::cluster::{is_cleanup_policy, is_retention};
 use crate::health::Snapshot;
 use crate::kafka::{
     ConfigResource, ConfigSource, ConfigUpdate, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId,
@@ -122,10 +122,11 @@ impl RoundOutcome {
     }
 }
 
-/// The keys of the retention together, and each other change alone.
+/// Each change alone, the retention first. A new cleanup policy stays with the limits that were approved together with it.
 fn independent_parts(changes: &[KeyChange]) -> Vec<Vec<KeyChange>> {
     let (retention, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(|change| is_retention(change.key));
-    [retention].into_iter().filter(|part| !part.is_empty()).chain(others.into_iter().map(|one| vec![one])).collect()
+    let together = if retention.iter().any(|change| is_cleanup_policy(change.key)) { retention.len() } else { 1 };
+    retention.chunks(together).chain(others.chunks(1)).map(<[KeyChange]>::to_vec).collect()
 }
 
 /// Writes notes for the whole cluster through this node's broker.
@@ -246,6 +247,6 @@ mod tests {
         };
         let [policy, time, other] = ["log.cleanup.policy", "log.retention.ms", "compression.type"];
         check([other, policy, time], &[&[policy, time], &[other]]);
-        check([other, "log.roll.ms", "message.max.bytes"], &[&[other], &["log.roll.ms"], &["message.max.bytes"]]);
+        check([other, "log.retention.bytes", time], &[&["log.retention.bytes"], &[time], &[other]]);
     }
 }

@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn notes_keep_their_format() {
-        let notes = ApprovalNotes::read("events", NodeId::new(7).unwrap(), &[]);
+        let notes = ApprovalNotes::read("events", "7".parse().unwrap(), &[]);
         let writes = notes.first_use("1a", &Retention::from([("log.retention.ms".to_owned(), "5".to_owned())]));
         let target = hash("events log.retention.ms=5");
         let want = format!("listener.name.kraftlet_v1_approval-1a-{target}-7.max.connection.creation.rate");

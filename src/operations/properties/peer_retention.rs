@@ -14,7 +14,7 @@ pub struct PeerRetention {
 /// The disk of a broker that has no stored retention.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BrokerDisk {
-    /// An empty disk in a cluster that has formed. Its pool may be new.
+    /// A disk without partitions in a cluster that has formed. Its pool may be new.
     OfAnyPool,
     /// An adopted disk, or an empty one at the first installation. Its pool may differ from the others on purpose.
     OfKnownPool,

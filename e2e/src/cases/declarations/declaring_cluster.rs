@@ -8,6 +8,7 @@ use kraftlet::cluster::parse_settings;
 use kraftlet::kafka::{ConfigResource, ConnectionError, KafkaConnection, TopicReference};
 use serde_json::{Value, json};
 
+use crate::cases::approvals::{printed_approval, set_approvals};
 use crate::cases::effective_config::run_printed_command;
 use crate::cases::sasl::login::SaslConnection;
 use crate::cluster::TestCluster;
@@ -77,6 +78,13 @@ impl<'a> DeclaringCluster<'a> {
     pub(super) fn commit(&mut self, entries: &str, applied: usize) -> Result<String> {
         let revision = self.write_topics(entries)?;
         self.expect_report("topics", |report| report["revision"] == revision && report["applied"] == applied + 1)
+    }
+
+    /// Commits one entry that is held back, and then the approval that the agent prints.
+    pub(super) fn commit_approved(&mut self, entry: &str) -> Result<()> {
+        let differences = self.commit(entry, 0)?;
+        set_approvals(&self.cluster, printed_approval(&differences)?)?;
+        self.commit(entry, 1).map(drop)
     }
 
     /// Replaces the folders of these pods as the kubelet does, with one more user whose password changes each time.

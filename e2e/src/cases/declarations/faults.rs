@@ -85,9 +85,8 @@ fn frozen_writer_returns(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.verify_logins(&[("ann", "a3", true), ("ann", "a2", false)])
 }
 
-/// Each shorter retention is applied only if the former one has its record.
 fn killed_writer_is_continued(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
-    for days in [300_u64, 200, 100] {
+    for days in [400_u64, 500, 600] {
         let entry = orders(&(days * 86_400_000).to_string(), "orders");
         let revision = declaring.write_topics(&entry)?;
         await_first_agent(declaring, &revision)?;
@@ -132,7 +131,7 @@ fn records_are_lost(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     })?;
 
     let differences = declaring.commit(&orders(DAY, "orders"), 0)?;
-    declaring.expect_difference(&differences, "retention.ms stays 8640000000")?;
+    declaring.expect_difference(&differences, "retention.ms from 600d to 1d")?;
     declaring.change_secret(&USERS, 1)?;
     verify_nothing_is_undone(declaring)
 }

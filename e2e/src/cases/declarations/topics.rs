@@ -1,4 +1,4 @@
-//! The life of declared topics. Only a named shorter retention may delete the old record.
+//! The life of declared topics. Only an approved shorter retention may delete the old record.
 
 use std::collections::BTreeSet;
 
@@ -38,9 +38,10 @@ fn new_topics_beside_bad_entries(declaring: &mut DeclaringCluster<'_>) -> Result
     verify_no_names(declaring, &differences, &["a b", "wide", "huge", "typo"])?;
 
     // Kafka rejects the first pair. It must not be recorded, or it would count as changed by hand.
+    let policy = "cleanup.policy: 'compact, delete'";
     let with_limits = |local| {
         format!(
-            "{{name: prices, partitions: 5, config: {{retention.bytes: -1, compression.type: zstd, max.compaction.lag.ms: 1000, min.compaction.lag.ms: {local}}}}}"
+            "{{name: prices, partitions: 5, config: {{{policy}, retention.bytes: -1, compression.type: zstd, max.compaction.lag.ms: 1000, min.compaction.lag.ms: {local}}}}}"
         )
     };
     let revision = declaring.write_topics(&with_limits(2000))?;
@@ -86,16 +87,16 @@ fn keys_are_those_of_kafka(declaring: &DeclaringCluster<'_>) -> Result<()> {
 fn existing_topic_keeps_its_record(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.create_with_old_record("orders")?;
     let differences = declaring.commit(&orders(DAY), 0)?;
-    declaring.expect_difference(&differences, "retention.ms stays the brokers' default")?;
+    declaring.expect_difference(&differences, "retention.ms from 20d to 1d deletes records")?;
     verify_no_names(declaring, &differences, &["orders"])?;
     declaring.verify_partitions("orders", 2)?;
     verify_reports(declaring)?;
 
     declaring.commit(&orders(YEAR), 1)?;
     let differences = declaring.commit("{name: orders}", 0)?;
-    declaring.expect_difference(&differences, "the brokers' default keeps less")?;
+    declaring.expect_difference(&differences, "retention.ms from 365d to 20d deletes records")?;
 
-    // The webhook cannot warn if a key or an entry returns with a shorter value.
+    // A key or an entry returns with a shorter value.
     declaring.commit(&orders(DAY), 0)?;
     declaring.commit(&orders(YEAR), 1)?;
     declaring.commit("", 0)?;
@@ -103,8 +104,12 @@ fn existing_topic_keeps_its_record(declaring: &mut DeclaringCluster<'_>) -> Resu
     declaring.verify_config("orders", RETENTION, YEAR)?;
     declaring.commit(&orders(YEAR), 1)?;
 
-    // The rollback of an extension.
-    declaring.commit(&orders(MONTH), 1)?;
+    // An approved cut, an extension, and a rollback to the commit with that approval.
+    declaring.commit_approved(&orders(MONTH))?;
+    declaring.commit(&orders(YEAR), 1)?;
+    declaring.commit(&orders(MONTH), 0)?;
+    declaring.verify_config("orders", RETENTION, YEAR)?;
+    declaring.commit_approved(&orders(MONTH))?;
     declaring.verify_config("orders", RETENTION, MONTH)?;
     declaring.verify_record("orders", true)
 }
@@ -115,7 +120,11 @@ fn verify_reports(declaring: &DeclaringCluster<'_>) -> Result<()> {
     context.note(&findings);
     let api = ApiStandIn::start(cluster)?;
     let findings = api.plugin("doctor")?.output();
-    context.verify_observed("doctor has the command", findings.contains("retention.ms=86400000"), &findings)?;
+    context.verify_observed(
+        "doctor has the approval",
+        findings.contains(r#"to: {retention.ms: "86400000"}"#),
+        &findings,
+    )?;
     let status = api.plugin("status")?.output();
     context.note(&status);
     context.verify("status counts the topics", status.contains("topics: 1 of 2 applied"))
@@ -134,8 +143,7 @@ fn changes_by_hand_stay(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.verify_config("orders", RETENTION, "-1")?;
     declaring.verify_record("orders", true)?;
 
-    declaring.commit(&orders("-1"), 1)?;
-    declaring.commit(&orders(DAY), 1)?;
+    declaring.commit_approved(&orders(DAY))?;
     declaring.verify_record("orders", false)
 }
 

@@ -6,6 +6,7 @@ use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::guides::clients::with_password;
 use crate::cases::kubernetes::old_records::{FAST_CHECKS, OldRecord};
 use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::pool_retention::approve;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::wait;
 
@@ -57,16 +58,17 @@ fn existing_topic(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
     kafka.context.verify_observed("a wrong key is refused", refusal.to_string().contains("have no config"), refusal)?;
 
     kafka.upgrade_chart(&[&entry(1)])?;
-    expect_status("topics: 0 of 1 applied...stays the brokers' default")?;
+    expect_status("topics: 0 of 1 applied...from 20d to 1d deletes records")?;
     for days in [30, 365] {
         kafka.upgrade_chart(&[&entry(days)])?;
         expect_status("topics: 1 of 1 applied")?;
     }
     expect_topic("retention.ms=31536000000")?;
     reader.run("helm rollback events\n", "")?;
-    expect_status("topics: 1 of 1 applied")?;
+    expect_status("topics: 0 of 1 applied...from 365d to 30d deletes records")?;
     kafka.upgrade_chart(&["settings: {topics: []}"])?;
     kafka.upgrade_chart(&[&entry(30)])?;
+    approve(kafka)?;
     expect_status("topics: 1 of 1 applied")?;
     expect_topic("retention.ms=2592000000")?;
 
@@ -74,12 +76,10 @@ fn existing_topic(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
     expect_status("topics: 0 of 1 applied...stays 1000000000")?;
     by_hand("-1")?;
     kafka.upgrade_chart(&[&entry(1)])?;
-    expect_status("topics: 0 of 1 applied...stays -1")?;
+    expect_status("topics: 0 of 1 applied...from unlimited to 1d")?;
     record.verify_kept()?;
 
-    kafka.upgrade_chart(&[&entry(1).replace("86400000", "-1")])?;
-    expect_status("topics: 1 of 1 applied")?;
-    kafka.upgrade_chart(&[&entry(1)])?;
+    approve(kafka)?;
     record.expect_deleted()
 }
 

@@ -145,9 +145,8 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "pipeline", COMBINED_PODS, pipeline::run) },
         // Without the JVM of the clients, it is no heavier than the cases with three pods.
         TestCase { weight: WEIGHT, ..case(USUAL, "drain", autoscaling::PODS, drain::run) },
-        case(USUAL, "pool-retention", COMBINED_PODS, pool_retention::run),
+        case(USUAL, "pool-retention", &["events-0"], pool_retention::run),
         case(USUAL, "declarations", COMBINED_PODS, declarations::run),
-        case(USUAL, "changed-variable", &["events-0"], pool_retention::changed_variable),
         case(USUAL, "new-pool", &["events-0"], pool_retention::new_pool),
         case(USUAL, "undo/helm-3", COMBINED_PODS, undo::with_helm_3),
         TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "undo/helm-4", COMBINED_PODS, undo::with_helm_4) }

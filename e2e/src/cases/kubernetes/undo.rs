@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::cases::kubernetes::from_git::{HELM_4, expect_formed};
 use crate::cases::kubernetes::old_records::{FAST_CHECKS, OldRecord};
 use crate::cases::kubernetes::page_reader::PageReader;
+use crate::cases::kubernetes::pool_retention::approve;
 use crate::kubernetes::chart::BUSY_MACHINE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::production::{CLIENT_PROPERTIES, java_command};
@@ -49,7 +50,7 @@ fn under_load(helm: &HelmShell<'_>, flag: &str) -> Result<()> {
     let record = automatic_rollback(helm, flag)?;
     helm.kafka.end_load(true)?;
 
-    helm.run(&format!("{UPGRADE} --set {HOURS}=168"))?;
+    approve(helm.kafka)?;
     record.expect_deleted()
 }
 
@@ -75,7 +76,6 @@ fn forgotten_acls(kafka: &KafkaPods<'_>) -> Result<()> {
 /// One change has a longer retention and a bad option for the JVM.
 fn automatic_rollback<'a>(helm: &HelmShell<'a>, flag: &str) -> Result<OldRecord<'a>> {
     let kafka = helm.kafka;
-    let good = output_of(&mut helm.command("helm status events | sed -n 's/^REVISION: //p'"))?;
     let pid_file = kafka.context.folder.join("helm.pid");
     let change = format!("{UPGRADE} {flag} --timeout 10m --set {HOURS}=720 {BAD_OPTION}");
     let mut upgrade = helm.command(&format!("echo $$ > {pid_file:?}; exec {change}"));
@@ -91,9 +91,7 @@ fn automatic_rollback<'a>(helm: &HelmShell<'a>, flag: &str) -> Result<OldRecord<
     let record = record?;
     kafka.expect_ready()?;
 
-    // The lines of Helm's log have the command with escapes.
-    let advice = printed.rsplit('`').find(|part| part.contains("helm ")).context("no command is printed")?;
-    helm.run(&advice.replace("CHART", "manifests/kafka").replace("REVISION", good.trim()))?;
+    kafka.context.verify("Helm completes its rollback", printed.contains("has been rolled back"))?;
     helm.run(&format!("{UPGRADE} --wait --set commonAnnotations.after={flag}"))?;
     record.verify_kept()?;
     Ok(record)

@@ -42,6 +42,8 @@ pub(super) fn from_228caae(kafka: &mut KafkaPods<'_>) -> Result<()> {
     upgrade_one_agent(kafka)?;
     expect_renewals(kafka, &ca, "the new signer and agents of both releases")?;
     revoke_beside_old_agents(kafka)?;
+    let cut = r"helm upgrade events old/manifests/kafka --reuse-values --set 'settings.properties.all.log\.retention\.hours=24'";
+    reader.run(&format!("! {cut}\n"), "still has an agent of kraftlet 0.10.0")?;
 
     upgrade_chart(&reader)?;
     reader.follow(&format!("{GUIDE}#Restart the pods"))?;
@@ -114,7 +116,7 @@ fn commit_with_old_chart(reader: &PageReader<'_>, settings: &Value) -> Result<()
 
 fn refuse_bad_properties(reader: &PageReader<'_>) -> Result<()> {
     for (edit, want) in [
-        ("s/retention.hours/retention.days/", "RetentionDropped"),
+        ("s/retention.hours/retention.days/", "PropertiesUnused"),
         ("s/max.bytes: .*/max.bytes: 10MB/", "PropertiesInvalid"),
     ] {
         reader.run(&format!("! sed '{edit}' values.yaml | helm upgrade events manifests/kafka -f -\n"), want)?;

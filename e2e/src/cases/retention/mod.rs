@@ -4,13 +4,13 @@
 mod trial;
 mod oracle;
 
-pub(crate) use trial::{RETENTION_NOTE, line_that_keeps};
+pub(crate) use trial::RETENTION_NOTE;
 
 use anyhow::Result;
 
 use crate::cases::retention::trial::Step::{
-    AgentRestarts, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, LoseNote, NewPod, Produce, Reinstall,
-    Revert, Snapshot,
+    AgentRestarts, Approve, ApproveForRestart, ByHand, Commit, ExpectDeleted, File, KafkaRestartsAlone, LoseNote,
+    NewPod, Produce, Revert, Snapshot,
 };
 use crate::cases::retention::trial::{PodKind, Step, Trial};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
@@ -21,28 +21,31 @@ type Sequence = (&'static str, &'static [Step]);
 const WEEK: &str = "log.retention.hours: 168";
 const MONTH: &str = "log.retention.hours: 720";
 const FOR_EVER: &str = "log.retention.ms: -1";
+/// Each sequence needs a stored retention that would delete its record.
+const RESET: Step = Approve("");
 const USUAL_POD: Step = NewPod(MONTH, PodKind::Usual);
 
 const OVERRIDE: Sequence = ("an override", &[LoseNote, NewPod("", PodKind::WithOverride), Produce, Commit("")]);
 
 const LIVE: &[Sequence] = &[
     OVERRIDE,
-    ("a reverted line", &[NewPod("", PodKind::Usual), Commit(MONTH), Produce, Commit(""), AgentRestarts, Commit("")]),
-    ("a lost file", &[File("log.retention.ms=-1"), Commit(""), Produce, File(""), Commit("")]),
+    (
+        "a reverted property",
+        &[NewPod("", PodKind::Usual), Commit(MONTH), Produce, Commit(WEEK), AgentRestarts, Commit("")],
+    ),
+    ("a lost file", &[RESET, File("log.retention.ms=-1"), Commit(""), Produce, File(""), Commit("")]),
     (
         "an uncovered unit",
-        &[Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
+        &[RESET, Commit("log.retention.hours: 24, log.retention.ms: -1"), Produce, Commit("log.retention.hours: 24")],
     ),
-    ("a reinstallation after a live change", &[Commit(FOR_EVER), Produce, Reinstall("")]),
-    ("a move to a variable", &[USUAL_POD, Produce, Commit(""), NewPod("", PodKind::WithVariable)]),
-    ("a lost variable", &[Produce, Reinstall("")]),
-    ("a lost variable above a line", &[NewPod(WEEK, PodKind::WithVariable), Produce, Reinstall(WEEK)]),
+    ("a reinstallation after a live change", &[RESET, Commit(FOR_EVER), Produce, NewPod("", PodKind::Usual)]),
+    ("a lost variable", &[RESET, NewPod(WEEK, PodKind::WithVariable), Produce, NewPod(WEEK, PodKind::Usual)]),
     (
         "a reverted cut in a snapshot",
         &[
             USUAL_POD,
             Produce,
-            Commit("log.retention.hours: 1"),
+            Approve("log.retention.hours: 1"),
             ExpectDeleted,
             Snapshot,
             Revert,
@@ -53,9 +56,9 @@ const LIVE: &[Sequence] = &[
     ("a key that Kafka lacks", &[Commit(MONTH), Produce, Commit("log.retention.days: 60")]),
     (
         "a removed policy",
-        &[Commit("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
+        &[Approve("log.cleanup.policy: compact, log.retention.hours: 1"), Produce, Commit("log.retention.hours: 1")],
     ),
-    ("an overridden line", &[LoseNote, USUAL_POD, ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
+    ("an overridden property", &[Approve(MONTH), USUAL_POD, ByHand("7776000000"), Commit(MONTH), Produce, Commit("")]),
     (
         "a value by hand in git",
         &[ByHand("-1"), Commit(FOR_EVER), Produce, Commit(""), Snapshot, LoseNote, NewPod("", PodKind::Usual)],
@@ -68,6 +71,11 @@ const NOT_LIVE: &[Sequence] = &[
     (
         "a longer retention and a restart",
         &[Commit("log.retention.hours: 1000"), Produce, Snapshot, NewPod("log.retention.hours: 1000", PodKind::Usual)],
+    ),
+    ("a revert", &[Produce, NewPod(WEEK, PodKind::Usual)]),
+    (
+        "an approved cut, and its revert",
+        &[Produce, ApproveForRestart(WEEK), NewPod(WEEK, PodKind::Usual), ExpectDeleted, USUAL_POD, Produce],
     ),
     OVERRIDE,
 ];

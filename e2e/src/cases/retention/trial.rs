@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::Result;
-use kraftlet::cluster::{live_revision, parse_settings};
+use anyhow::{Context, Result};
+use kraftlet::base::yaml;
+use kraftlet::cluster::{Approval, ServerProperties, broker_lines, broker_retention, live_revision, parse_settings};
 use kraftlet::kafka::ConfigResource;
 use serde_json::json;
 
+use crate::cases::approvals::{messages, printed_approval, set_approvals};
 use crate::cases::live_properties::read_config;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
@@ -22,6 +24,10 @@ pub(super) enum Step {
     ExpectDeleted,
     /// The lines of `properties.all`. Each commit also has a new message size, which shows when the agent has acted.
     Commit(&'static str),
+    /// A commit of these lines, followed by one with the approval that the agent prints.
+    Approve(&'static str),
+    /// The same for values that need a restart.
+    ApproveForRestart(&'static str),
     /// Returns to the settings of the pod's start.
     Revert,
     /// The content of `all.properties`.
@@ -30,8 +36,6 @@ pub(super) enum Step {
     ByHand(&'static str),
     /// With these lines.
     NewPod(&'static str, PodKind),
-    /// A new pod with these lines, and without variables. If `init` refuses it, a person does what keeps the records.
-    Reinstall(&'static str),
     /// As on a disk of an earlier release, `init` then knows no former retention.
     LoseNote,
     AgentRestarts,
@@ -68,11 +72,6 @@ const FAST: &str = "log.initial.task.delay.ms: 10000, log.retention.check.interv
 
 pub(crate) const RETENTION_NOTE: &str = "kraftlet-retention.json";
 
-/// The line that a refusal of `init` offers to keep the records.
-pub(crate) fn line_that_keeps(refusal: &str) -> Option<&str> {
-    refusal.split_once("To keep the records, write `")?.1.split('`').next()
-}
-
 impl<'a> Trial<'a> {
     /// No pod runs before the first [`Step::NewPod`].
     pub(super) fn new(context: &'a CaseContext<'a>, release: &str) -> Result<Self> {
@@ -106,6 +105,15 @@ impl<'a> Trial<'a> {
                 let size = self.write_settings(lines)?;
                 self.wait_for_agent(Some(size))
             }
+            Step::Approve(lines) => {
+                self.approve(lines)?;
+                self.wait_for_agent(None)
+            }
+            Step::ApproveForRestart(lines) => {
+                self.approve(lines)?;
+                let node = self.cluster.node(POD)?;
+                wait::until("the agent has used the approval", || wait::holds(messages(node)?.is_empty(), String::new))
+            }
             Step::Revert => {
                 self.cluster.edit_settings(|_| self.settings_at_start.clone())?;
                 self.wait_for_agent(None)
@@ -117,15 +125,6 @@ impl<'a> Trial<'a> {
                     self.cluster.stop_pod(POD)?;
                 }
                 self.start_pod(lines, kind)
-            }
-            Step::Reinstall(lines) => {
-                self.cluster.stop_pod(POD)?;
-                self.write_settings(lines)?;
-                let output = self.cluster.try_init(POD, &self.cluster.settings_file(), &[])?;
-                match line_that_keeps(&output.stderr) {
-                    Some("KAFKA_LOG_RETENTION_HOURS=720") => self.start_pod(lines, PodKind::WithVariable),
-                    line => self.start_pod(line.unwrap_or(lines), PodKind::Usual),
-                }
             }
             Step::LoseNote => {
                 let note = self.cluster.node(POD)?.data_folder().join(RETENTION_NOTE);
@@ -149,8 +148,25 @@ impl<'a> Trial<'a> {
         }
     }
 
-    fn start_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
+    /// The message of an earlier commit may still be there, with another approval.
+    fn approve(&mut self, lines: &str) -> Result<()> {
         self.write_settings(lines)?;
+        let settings = parse_settings("", &fs::read(self.cluster.settings_file())?)?;
+        let wanted = broker_retention(&ServerProperties::of_user(broker_lines(&settings)));
+        let node = self.cluster.node(POD)?;
+        let approval = wait::until("the agent prints the approval", || {
+            let text = printed_approval(&messages(node)?.concat())?.to_owned();
+            let approval: Approval = serde_json::from_value(yaml::parse(&text)?.context("it is empty")?.value())?;
+            let is_current = node.agent()?.status()?["properties"]["revision"] == json!(live_revision(&settings))
+                && approval.to.iter().all(|(key, value)| wanted.get(key) == Some(value));
+            wait::holds(is_current, || text.clone()).map(|()| text)
+        })?;
+        self.context.note(&approval);
+        set_approvals(&self.cluster, &approval)
+    }
+
+    fn start_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
+        let size = self.write_settings(lines)?;
         let settings = self.cluster.settings_file();
         self.settings_at_start = fs::read_to_string(&settings)?;
 
@@ -165,7 +181,8 @@ impl<'a> Trial<'a> {
         let arguments: &[&str] =
             if kind == PodKind::WithOverride { &["--override", "log.retention.hours=-1"] } else { &[] };
         self.cluster.start_kafka_with(POD, arguments)?;
-        self.wait_for_agent(None)
+        self.cluster.wait_for_all_brokers()?;
+        self.wait_for_agent(Some(size))
     }
 
     /// Returns the message size.

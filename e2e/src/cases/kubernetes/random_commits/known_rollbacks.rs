@@ -29,7 +29,6 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()
         let mut helm = HelmRelease { release, is_helm_3 };
         helm.upgrade(&json!({}))?;
         helm.across_retention_and_restart()?;
-        helm.after_refused_revert()?;
         helm.across_scale_up()?;
         helm.across_stages()?;
         helm.without_webhook()?;
@@ -38,19 +37,27 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>, agents: &AgentStandIn) -> Result<()
 }
 
 impl HelmRelease<'_, '_> {
-    /// The pod template depends on the refused settings, so it is refused too.
+    /// The agents keep the longer retention, so the webhook has nothing to refuse.
     fn across_retention_and_restart(&mut self) -> Result<()> {
         let lines = json!({"log.retention.hours": 720, "log.cleanup.policy": "compact,delete", "num.io.threads": 9});
+        let good = self.bad_upgrade(json!({"settings": {"properties": {"all": lines}}}))?;
+        self.repeat(&format!("helm rollback events {good}"))
+    }
+
+    fn across_scale_up(&mut self) -> Result<()> {
         let metrics = json!({"jmx": true, "podMonitor": {"enabled": true}});
-        let good = self.bad_upgrade(json!({"settings": {"properties": {"all": lines}}, "metrics": metrics}))?;
-        let refusal = self.refused_rollback(good, "would lose")?;
+        let good = self.bad_upgrade(json!({"replicas": 4, "metrics": metrics}))?;
+        self.release.agents.give_all_replicas();
+        self.refused_rollback(good, "a helm rollback must name its revision, and keep it with --history-max 0")?;
 
-        let command = printed_command(&refusal)?.replace("REVISION", &good.to_string());
-        self.repeat(&command.replace("CHART", &self.release.git.chart.to_string_lossy()))?;
-        let kept = self.stored()?.settings()?["properties"].take();
-        ensure!(kept == json!({"all": {"log.retention.hours": "720"}}), "{kept}");
-        self.release.git.values["settings"]["properties"] = kept;
+        // Each attempt adds a revision, and by default Helm keeps ten.
+        let rollback = format!("helm rollback events {good} --history-max 0");
+        for _ in 0..10 {
+            ensure!(!self.release.shell(&rollback)?.is_applied, "a broker with replicas is removed");
+        }
 
+        self.release.agents.drain_all_but(&["events-0", "events-1", "events-2"].map(str::to_owned));
+        self.repeat(&rollback)?;
         self.delete_added_pod_monitor(good + 1)
     }
 
@@ -66,35 +73,6 @@ impl HelmRelease<'_, '_> {
             test "$left" = podmonitor.monitoring.coreos.com/events && kubectl delete -n "$HELM_NAMESPACE" "$left""#
         ))?;
         kafka.context.verify_observed("the manual finds the added object", result.is_applied, result.messages)
-    }
-
-    /// The failed upgrade leaves the bad revision as the deployed one.
-    fn after_refused_revert(&mut self) -> Result<()> {
-        let key = "log.cleaner.min.compaction.lag.ms";
-        let good = self.bad_upgrade(json!({"settings": {"properties": {"all": {key: 1000}}}}))?;
-        ensure!(!self.release.apply()?.is_applied, "the revert is admitted");
-        let refusal = self.refused_rollback(good, "would lose")?;
-
-        let command = printed_command(&refusal)?.replace("REVISION", &good.to_string());
-        let result = self.release.shell(&command.replace("CHART", &self.release.git.chart.to_string_lossy()))?;
-        let is_undone = result.is_applied && !self.stored()?.get("StatefulSet/events").to_string().contains(BAD_OPTION);
-        self.release.git.values["settings"]["properties"]["all"][key] = json!(1000);
-        self.release.kafka.context.verify_observed("the printed command undoes the change", is_undone, result.messages)
-    }
-
-    fn across_scale_up(&mut self) -> Result<()> {
-        let good = self.bad_upgrade(json!({"replicas": 4}))?;
-        self.release.agents.give_all_replicas();
-        self.refused_rollback(good, "a helm rollback must name its revision, and keep it with --history-max 0")?;
-
-        // Each attempt adds a revision, and by default Helm keeps ten.
-        let rollback = format!("helm rollback events {good} --history-max 0");
-        for _ in 0..10 {
-            ensure!(!self.release.shell(&rollback)?.is_applied, "a broker with replicas is removed");
-        }
-
-        self.release.agents.drain_all_but(&["events-0", "events-1", "events-2"].map(str::to_owned));
-        self.repeat(&rollback)
     }
 
     /// The clients have moved to another port in two stages. The Role has gained a rule, and the release an object.

@@ -18,7 +18,6 @@ use crate::cases::kubernetes::random_commits::life::step::{LifeStep, RestoredPar
 use crate::cases::kubernetes::random_commits::life::{advice, rules};
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, nodes, text};
 use crate::cases::kubernetes::random_commits::release::ChartRelease;
-use crate::cases::retention::line_that_keeps;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::velero;
 use crate::wait;
@@ -53,8 +52,8 @@ enum StartAttempt {
     },
 }
 
-/// The id, the retention, the place of the CA, the CA itself, its age, and a new start.
-const MAX_COMMANDS: usize = 6;
+/// The id, the place of the CA, the CA itself, its age, and a new start.
+const MAX_COMMANDS: usize = 5;
 
 impl<'a, 'b> LifeHistory<'a, 'b> {
     /// Installs a new cluster.
@@ -129,7 +128,6 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
 
         self.release.git.values["settings"]["properties"] = json!({});
         let outcome = self.take(&LifeStep::Install)?;
-        // Also if no pod has tried to start, because the webhook would refuse these values beside restored settings.
         self.write_property(for_ever)?;
         Ok(outcome)
     }
@@ -278,11 +276,6 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
 
     /// Runs the first command whose condition holds. Returns `false` if that is `replace`.
     fn follow_advice(&mut self, refusal: &str, cluster_ids: &BTreeSet<String>) -> Result<bool> {
-        if let Some(line) = line_that_keeps(refusal) {
-            self.advised_commands.push(line.to_owned());
-            self.write_property(line)?;
-            return self.install().map(|()| true);
-        }
         let backup = self.copies.iter().find(|copy| cluster_ids.len() == 1 && cluster_ids.contains(&copy.cluster.id));
         let backup = backup.map(|copy| copy.cas.clone()).unwrap_or_default();
         let mut commands = advice::commands(refusal);

@@ -74,13 +74,13 @@ pub(super) fn old_backups(history: &mut LifeHistory<'_, '_>) -> Result<()> {
     expect_violation(history, &step, RETIRED_RULE)
 }
 
-/// The disks refuse the values without their retention. Without their notes, the checker must notice the shorter one.
+/// The disks keep their retention. Without their notes, the checker must notice the shorter one.
 pub(super) fn forgotten_values(history: &mut LifeHistory<'_, '_>) -> Result<()> {
     let outcome = history.take(&LifeStep::ReinstallWithoutValues)?;
     let lines = &history.advised_commands;
     history.release.kafka.context.verify_observed(
-        "a reinstallation without values starts only with the former retention",
-        outcome == LifeOutcome::Started && *lines == ["log.retention.hours: -1"],
+        "a reinstallation without values starts, and needs no command",
+        outcome == LifeOutcome::Started && lines.is_empty(),
         format_args!("{outcome:?} {lines:?}"),
     )?;
 

@@ -81,7 +81,7 @@ pub(super) fn check_retention(witness: &Path, properties: &str) -> Result<()> {
     if properties.contains("\nprocess.roles=controller\n") {
         return Ok(());
     }
-    if properties.contains("\nlog.retention.hours=-1\n") {
+    if properties.contains("\nlog.retention.hours=-1\n") || properties.contains("\nlog.retention.ms=-1\n") {
         return Ok(fs::write(witness, "")?);
     }
     ensure!(!witness.exists(), RETENTION_RULE);
