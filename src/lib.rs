@@ -142,11 +142,11 @@
 //! 8. Kafka continues to run if the sidecar ends.
 //! 9. Input from outside has a maximum size. An unknown value is an error, except in the documents of another agent,
 //!    which may have another release. There it permits nothing ([`base::reporting::open_enum`]).
-//! 10. The agent shortens a retention only to a value that a changed line of the settings names. That covers time, bytes,
-//!     local retention and the cleanup policy. A removal that would shorten one waits for the pod's restart, and a key
-//!     whose line is unchanged gets no other value (`src/operations/properties/next_value.rs`). No broker keeps less than at its
-//!     last start unless a new or changed line says so (`src/cluster/broker_retention.rs`), and a line for records takes
-//!     effect or is refused (`src/cluster/dead_lines.rs`). `tests/it/simulation/retention` searches for exceptions.
+//! 10. `init` and the agents shorten no retention without an approval (`src/cluster/approvals.rs`), and a change that cannot
+//!     be compared counts as shorter (`src/cluster/retention.rs`). That holds for brokers
+//!     (`src/operations/properties/retention_guard.rs`) and for declared topics (`src/operations/declarations/topic_plan.rs`).
+//!     An approval works once. A property for records takes effect, or is refused or reported
+//!     (`src/cluster/dead_lines.rs`). `tests/it/simulation/retention` searches for exceptions.
 //! 11. No wait of a command outlasts its `--timeout`, and the error names what it waited for. Each goes through
 //!     `CommandWait::limit` (`src/on_call/wait.rs`). The exceptions have limits of their own: `revoke`, and the last check
 //!     of `recover-quorum`.

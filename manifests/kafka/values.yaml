@@ -18,6 +18,10 @@ settings:
   # topics:
   # - {name: orders, partitions: 6, config: {retention.ms: 2592000000}}
 
+  # A shorter retention is applied only with an approval. `kubectl kraftlet status` prints the entry to add.
+  # approvals:
+  # - {resource: "topic/orders", from: {retention.ms: "7776000000"}, to: {retention.ms: "2592000000"}, expires: "2027-01-16"}
+
   # ACLs. Kafka denies all other clients, unless you set `authorizer: none`. The pods of a service account also get a certificate for mTLS.
   # clients:
   #   allow:
