@@ -137,7 +137,7 @@ mod doctor_pods;
 mod settings_changes;
 mod declarations;
 mod dead_lines;
-mod pool_retention;
+mod approvals;
 #[cfg(test)]
 mod retention_at_start;
 mod property_changes;
