@@ -1,5 +1,6 @@
 # Generated from the code: KRAFTLET_UPDATE_REFERENCE=1 cargo test reference
 # A change of these settings restarts no pod.
+- approvals
 - clients
 - clusterId
 - consumerLagMetrics

@@ -589,7 +589,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
         summary: A changed property of events is not applied
-        description: 1 nodes of events in kafka use another value than the settings.
+        description: 1 nodes of events in kafka use another value than the settings. A shorter retention may wait for its approval.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 - name: a declaration stays unapplied
@@ -606,7 +606,7 @@ tests:
         summary: A declared topic or user of events is not applied
         description: >-
           events in kafka differs from its declared topics or SCRAM users. A topic may keep its records for another time than
-          declared, and a client may be unable to log in.
+          declared, and a client may be unable to log in. A change may wait for its approval.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
 - name: one pod is not restarted for a day

@@ -547,7 +547,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A changed property of {{ $labels.kafka_cluster }} is not applied
-      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use another value than the settings."
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use another value than the settings. A shorter retention may wait for its approval."
       runbook: kubectl kraftlet status
       runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 
@@ -559,7 +559,7 @@ groups:
       summary: A declared topic or user of {{ $labels.kafka_cluster }} is not applied
       description: >-
         {{ $labels.kafka_cluster }} in {{ $labels.namespace }} differs from its declared topics or SCRAM users. A topic may
-        keep its records for another time than declared, and a client may be unable to log in.
+        keep its records for another time than declared, and a client may be unable to log in. A change may wait for its approval.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
 
