@@ -1,16 +1,18 @@
 //! Random lives of one declared topic and of one Secret, with changes by hand, lost records and late requests.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
-use kraftlet::cluster::{FollowedUsers, TopicSettings};
+use kraftlet::cluster::{Approval, Approvals, FollowedUsers, HeldChange, TopicSettings};
 use kraftlet::kafka::{ConfigValues, ScramLogin, ScramLogins, ScramMechanism};
 use kraftlet::operations::declarations::{
-    LoginChange, MountedUsers, OWN_ITERATIONS, ObservedTopic, RecordKey, STALE_ITERATIONS, TopicDifference,
+    LoginChange, MountedUsers, OWN_ITERATIONS, ObservedTopic, RecordKey, STALE_ITERATIONS, TopicDifference, TopicPlan,
     UserPlanner, plan_repair, plan_topic, with_stale_logins,
 };
 use zeroize::Zeroizing;
 
-use crate::simulation::SeededRandom;
+use crate::simulation::live_properties::pasted;
+use crate::simulation::{SeededRandom, is_full_size};
 
 const SEEDS: u64 = 1500;
 const STEPS: usize = 30;
@@ -29,7 +31,7 @@ fn pick<'a, T>(dice: &mut SeededRandom, all: &'a [T]) -> &'a T {
 
 /// The records that a broker deletes, by their age, and by whether a newer one has their key.
 fn deleted(own: &ConfigValues, defaults: &ConfigValues) -> BTreeSet<(i64, bool)> {
-    let [time, policy] = [TIME, POLICY].map(|key| own.get(key).unwrap_or(&defaults[key]));
+    let [time, policy] = [TIME, POLICY].map(|key| own.get(key).unwrap_or(&defaults[&format!("log.{key}")]));
     let limit = time.parse::<i64>().ok().filter(|limit| *limit >= 0 && policy.contains("delete"));
     let records = [0, 3, 7, 11].into_iter().flat_map(|age| [(age, false), (age, true)]);
     records
@@ -40,16 +42,17 @@ fn deleted(own: &ConfigValues, defaults: &ConfigValues) -> BTreeSet<(i64, bool)>
 }
 
 #[test]
-fn only_a_named_change_of_a_declared_value_deletes_records() {
+fn only_an_approval_deletes_records_of_a_declared_topic() {
     let mut cuts = 0;
-    for seed in 0..SEEDS {
+    for seed in 0..if is_full_size() { SEEDS } else { SEEDS / 5 } {
         let dice = &mut SeededRandom::new(seed, 0);
         let of_broker =
-            |dice: &mut SeededRandom| VALUES.map(|(key, all)| (key.to_owned(), (*pick(dice, all)).to_owned()));
+            |dice: &mut SeededRandom| VALUES.map(|(key, all)| (format!("log.{key}"), (*pick(dice, all)).to_owned()));
         let brokers = [of_broker(dice), of_broker(dice)].map(ConfigValues::from);
         let mut entry = TopicSettings::default();
         let mut topic = ObservedTopic::default();
-        // The entry as the last complete round had it.
+        let mut approvals = Vec::new();
+        // The entry as far as the agent has applied it, or has found it applied.
         let mut handled = ConfigValues::new();
 
         for step in 0..STEPS {
@@ -60,58 +63,78 @@ fn only_a_named_change_of_a_declared_value_deletes_records() {
                 5 => drop(entry.config.remove(key)),
                 6 | 7 => drop(topic.values.insert(key.to_owned(), value)),
                 8 => drop(topic.values.remove(key)),
-                9 => (topic.record, handled) = Default::default(),
+                // The record has the use of the approvals.
+                9 => (topic.record, handled, approvals) = Default::default(),
                 _ => {}
             }
             if dice.happens_per_mille(400) {
                 continue;
             }
 
-            let plan = plan_topic(&entry, &topic, (!dice.happens_per_mille(200)).then_some(&brokers[..]));
-            let case = format!("seed {seed}, step {step}: {entry:?} {topic:?} {brokers:?} {plan:?}");
-            let before = topic.values.clone();
-            for (key, value) in &plan.writes {
-                assert_eq!(value.as_ref(), entry.config.get(key), "{case}");
-                assert!(value.is_none() || handled.get(key) != value.as_ref(), "a change by hand is reverted: {case}");
-                match value {
-                    Some(value) => topic.values.insert(key.clone(), value.clone()),
-                    None => topic.values.remove(key),
-                };
+            // All approvals so far are used, and permit nothing.
+            let defaults = if dice.happens_per_mille(200) { &[ConfigValues::new()][..] } else { &brokers };
+            let mut plan = plan_topic(&entry, &topic, defaults, at_epoch(&approvals));
+            let mut approved = ConfigValues::new();
+            if let Some(change) = held_change(&plan).filter(|_| dice.happens_per_mille(300)) {
+                approved.clone_from(&change.to);
+                approvals.extend(pasted(&at_epoch(&approvals).request("", change, |id| topic.has_used(id))));
+                plan = plan_topic(&entry, &topic, defaults, at_epoch(&approvals));
             }
 
-            // Without the changes of declared values, nothing more is deleted than before.
-            let mut unnamed = topic.values.clone();
-            for key in
-                entry.config.keys().filter(|key| before.contains_key(*key) && before.get(*key) == handled.get(*key))
-            {
-                unnamed.insert(key.clone(), before[key].clone());
+            let former = topic.clone();
+            let case =
+                format_args!("seed {seed}, step {step}: {entry:?} {former:?} {defaults:?} {approved:?} {plan:?}");
+            let before = topic.values.clone();
+            let mut with_approval = before.clone();
+            for (key, value) in &plan.writes {
+                assert_eq!(value.as_ref(), entry.config.get(key), "{case}");
+                let is_new = value.is_none() || handled.get(key) != value.as_ref();
+                assert!(is_new || approved.contains_key(key), "a change by hand is reverted: {case}");
+                topic.values.remove(key);
+                topic.values.extend(value.clone().map(|value| (key.clone(), value)));
             }
-            let is_policy_unapplied =
-                entry.config.get(POLICY).is_some_and(|policy| topic.values.get(POLICY) != Some(policy));
-            let is_time_unapplied = entry.config.get(TIME).is_some_and(|time| topic.values.get(TIME) != Some(time));
+            for (key, value) in &approved {
+                with_approval.remove(key);
+                with_approval.extend((value != "default").then(|| (key.clone(), value.clone())));
+                assert_eq!(topic.values.get(key), with_approval.get(key), "an approval is not applied: {case}");
+            }
             for defaults in &brokers {
-                let [old, new] = [&before, &topic.values].map(|values| deleted(values, defaults));
-                assert!(deleted(&unnamed, defaults).is_subset(&old), "an unnamed change deletes: {case}");
-                assert!(
-                    new.is_subset(&old) || !(is_policy_unapplied || is_time_unapplied),
-                    "half a change deletes: {case}"
-                );
+                let [old, permitted, new] = [&before, &with_approval, &topic.values].map(|own| deleted(own, defaults));
+                assert!(new.is_subset(&(&old | &permitted)), "records are deleted without an approval: {case}");
                 cuts += usize::from(!new.is_subset(&old));
             }
 
-            topic.record = plan.record;
-            if !plan.differences.contains(&TopicDifference::DefaultsUnknown) {
-                handled = entry.config.clone();
-                let next = plan_topic(&entry, &topic, Some(&brokers));
-                let unapplied =
-                    entry.config.iter().filter(|(key, value)| topic.values.get(*key) != Some(value)).count();
-                let reported =
-                    next.differences.iter().filter(|one| matches!(one, TopicDifference::OtherValue { .. })).count();
-                assert_eq!((next.writes.len(), reported, &next.record), (0, unapplied, &topic.record), "{case}");
-            }
+            let mut held = held_change(&plan).map_or_default(|change| change.to.clone());
+            held.retain(|key, _| topic.values.get(key) != entry.config.get(key));
+            handled.retain(|key, _| held.contains_key(key));
+            handled.extend(entry.config.clone().into_iter().filter(|(key, _)| !held.contains_key(key)));
+            topic.record.clone_from(&plan.record);
+
+            // The agent is at rest, and reports each value that differs.
+            let next = plan_topic(&entry, &topic, defaults, at_epoch(&approvals));
+            let mut reported = held_change(&next).map_or_default(|change| Vec::from_iter(change.to.keys()));
+            reported.retain(|key| entry.config.contains_key(*key));
+            reported.extend(next.differences.iter().filter_map(|difference| match difference {
+                TopicDifference::OtherValue { key, .. } => Some(key),
+                _ => None,
+            }));
+            reported.sort();
+            let unapplied = entry.config.keys().filter(|key| topic.values.get(*key) != entry.config.get(*key));
+            assert_eq!((next.writes.len(), reported, &next.record), (0, unapplied.collect(), &topic.record), "{case}");
         }
     }
     assert!(cuts > 100, "{cuts}");
+}
+
+fn at_epoch(entries: &[Approval]) -> Approvals<'_> {
+    Approvals { entries, now: SystemTime::UNIX_EPOCH }
+}
+
+fn held_change(plan: &TopicPlan) -> Option<&HeldChange> {
+    plan.differences.iter().find_map(|difference| match difference {
+        TopicDifference::ShorterRetention { change, .. } => Some(change),
+        _ => None,
+    })
 }
 
 /// Kafka's logins, each with its password and its iterations, and the memory of one agent.

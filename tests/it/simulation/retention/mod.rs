@@ -1,24 +1,23 @@
-//! Searches for exceptions to the two rules about records, with the real webhook, `inject --check` and `init`.
+//! Searches for exceptions to the rules about records, with the real webhook, `inject --check` and `init`.
 //!
-//! 1. A line for records takes effect, or is refused.
-//! 2. No broker keeps less than at its last start, unless a new or changed line says so.
+//! 1. A property for records takes effect, or is refused. Where the chart may still change a variable, it gets a warning.
+//! 2. No step is refused for its retention. The webhook warns if it can see a shorter one.
+//! 3. `init` starts a broker with the retention of its last start in place of a shorter one, and warns.
 //!
-//! A history is a new cluster and some steps, after each of which the pods restart. A step must be refused if and only if
-//! the model finds a broken rule in what that program can see. The history then takes the way out that was printed.
+//! A history is a new cluster and some steps, after each of which the pods restart. It corrects a refused property as the
+//! refusal advises. No agent runs, so no approval is used: `simulation/live_properties` has those.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed unwrap fails the test")]
 
 mod model;
 mod world;
-mod ways_out;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use crate::simulation::retention::model::{
-    Defect, Deployment, Line, MISSPELT_KEYS, Place, SUBJECTS, deletes_more, unit_ms,
+    Defect, Deployment, Line, MISSPELT_KEYS, Place, SUBJECTS, has_cut, unit_ms, without_cuts,
 };
-use crate::simulation::retention::ways_out::WayOut;
 use crate::simulation::retention::world::World;
 use crate::simulation::{SeededRandom, is_full_size, seeds};
 
@@ -30,36 +29,32 @@ struct History<'a> {
     world: World,
     /// What Kubernetes has.
     stored: Deployment,
-    last_starts: BTreeMap<usize, Deployment>,
+    /// For each pool, its lines and its values of [`SUBJECTS`].
+    last_starts: BTreeMap<usize, (Deployment, Vec<String>)>,
     seen: &'a mut Coverage,
 }
 
 #[derive(Default)]
 struct Coverage {
-    /// How often each refusal and each way out has occurred.
+    /// How often each refusal and each warning has occurred.
     counts: BTreeMap<String, usize>,
-    /// A `server.properties`, and what the model expects Kafka to keep with it.
-    samples: BTreeMap<Vec<String>, String>,
+    /// A `server.properties` with what the model expects Kafka to keep, by the lines that decide it.
+    samples: BTreeMap<Vec<(&'static str, String)>, String>,
 }
 
-/// A rule that a step breaks.
-#[derive(Debug)]
-enum Breach {
-    DeadLine(Line, Defect),
-    Fall { pool: usize, kind: &'static str, former: Option<Line> },
-}
+type DeadLine = (Line, Defect);
 
 const STEPS: usize = 8;
 
-/// Each way out ends one refusal, and a step can have one for each program, pool and subject.
-const MAX_ATTEMPTS: usize = 10;
+/// A corrected property may be refused for another defect.
+const MAX_ATTEMPTS: usize = 4;
 
 #[tokio::test]
 async fn no_history_has_an_exception_to_the_rules() {
     let mut seen = Coverage::default();
     let mut exceptions = BTreeMap::<_, Vec<_>>::new();
     for seed in seeds() {
-        for number in 0..if is_full_size() { 1000 } else { 60 } {
+        for number in 0..if is_full_size() { 1000 } else { 30 } {
             if let Err((kind, details)) = History::run(SeededRandom::new(seed, number), &mut seen).await {
                 exceptions.entry(kind).or_default().push(format!("history {number} of seed {seed}: {details}"));
             }
@@ -73,7 +68,7 @@ async fn no_history_has_an_exception_to_the_rules() {
     for kind in ["Misspelt", "OtherRole", "Hidden"] {
         assert!(seen.counts.contains_key(&format!("webhook refuses a line: {kind}")), "{kind}");
     }
-    for kind in ["webhook refuses a new pool", "init refuses a fall to a hidden line", "keep", "delete"] {
+    for kind in ["webhook warns of a line", "webhook warns of a cut", "init holds back a cut"] {
         assert!(seen.counts.contains_key(kind), "{kind}");
     }
     seen.write_samples();
@@ -102,24 +97,22 @@ impl<'a> History<'a> {
         let dead_lines = |view: Deployment| {
             let mut lines = view.all_lines();
             lines.retain(|line| !line.has_default());
-            Vec::from_iter(
-                lines.into_iter().filter_map(|line| Some(Breach::DeadLine(line.clone(), view.defect(&line)?))),
-            )
+            view.defects(lines)
         };
         let checked = self.world.check_manifests(&wanted);
         self.judge("inject --check", &dead_lines(wanted.clone()), &checked, &wanted)?;
 
         // A pod does not see the variables and files of other pools, and the webhook sees no files.
-        let mut started = self.world.apply(&wanted).await;
+        let mut started = self.world.apply(&wanted).await.map(drop);
         let mut breaches = dead_lines(wanted.only(|place| place.is_seen_by_webhook() || wanted.pools.len() == 1));
         for pool in 0..wanted.pools.len() {
             started = started.and_then(|()| self.world.init(&wanted, pool).map(drop));
-            self.last_starts.insert(pool, wanted.clone());
+            self.last_starts.insert(pool, (wanted.of_pool(pool), wanted.retention(pool)));
         }
         if started.is_err() {
             breaches.extend(dead_lines(wanted.only(Place::is_seen_by_webhook)));
             for pool in 0..wanted.pools.len() {
-                breaches.extend(dead_lines(wanted.only(|place| place.pool().is_none_or(|own| own == pool))));
+                breaches.extend(dead_lines(wanted.of_pool(pool)));
             }
         }
         self.judge("a new cluster", &breaches, &started, &wanted)?;
@@ -159,63 +152,77 @@ impl<'a> History<'a> {
     }
 
     async fn roll_out(&mut self, mut wanted: Deployment) -> Result<(), Exception> {
-        let mut ended = Vec::new();
         for _ in 0..MAX_ATTEMPTS {
-            let Some((program, breaches, refusal)) = self.attempt(&wanted).await? else { return Ok(()) };
-            let details = format!("{refusal}\nstored: {:?}\nwanted: {wanted:?}", self.stored);
-            let cause = format!("{program} {breaches:?}");
-            if ended.contains(&cause) {
-                return Err(("a way out is refused".to_owned(), details));
-            }
-            ended.push(cause);
+            let [before, now] = [&self.stored, &wanted].map(|deployment| deployment.only(Place::is_seen_by_webhook));
+            let mut added = now.all_lines();
+            added.retain(|line| !before.all_lines().contains(line));
+            let mut dead = now.defects(added);
+            let depends_on_variables = |(line, _): &mut DeadLine| {
+                self.world.is_of_chart
+                    && line.place.pool().is_none()
+                    && now.only(|place| place.pool().is_none()).defect(line).is_none()
+            };
+            let doubtful = dead.extract_if(.., depends_on_variables).count();
 
-            let taken = self.take_way_out(&mut wanted, &breaches, &refusal).await;
-            taken.map_err(|kind| (kind.to_owned(), details))?;
+            let admitted = self.world.apply(&wanted).await;
+            self.judge("webhook", &dead, &admitted, &wanted)?;
+            match admitted {
+                Ok(warnings) => {
+                    let is_cut = |pool: &usize| has_cut(&before.retention(*pool), &now.retention(*pool));
+                    if before.brokers().iter().any(is_cut) {
+                        self.expect("webhook warns of a cut", &warnings, "deletes records", &wanted)?;
+                    }
+                    if doubtful > 0 {
+                        self.expect("webhook warns of a line", &warnings, "unless the variables change", &wanted)?;
+                    }
+                    self.stored = wanted;
+                    return self.stored.brokers().into_iter().try_for_each(|pool| self.restart(pool));
+                }
+                Err(refusal) if wanted.correct(&dead[0].0, dead[0].1, &refusal) => {}
+                Err(refusal) => return Err(("a refusal does not say where the line belongs".to_owned(), refusal)),
+            }
         }
-        Err(("the ways out do not end".to_owned(), format!("{ended:#?}")))
+        Err(("the corrections do not end".to_owned(), format!("{wanted:?}")))
     }
 
-    /// Returns the first refusal, with its program and its causes.
-    async fn attempt(&mut self, wanted: &Deployment) -> Result<Option<(&'static str, Vec<Breach>, String)>, Exception> {
-        let admitted = self.world.apply(wanted).await;
-        let mut breaches = webhook_breaches(&self.stored, wanted);
+    /// The first disk of a new pool has Kafka's defaults.
+    fn restart(&mut self, pool: usize) -> Result<(), Exception> {
+        let own = self.stored.of_pool(pool);
+        let former = match self.last_starts.get(&pool) {
+            Some((last, _)) if last.lines == own.lines => return Ok(()),
+            Some((_, retention)) => retention.clone(),
+            None => own.only(|_| false).retention(pool),
+        };
+        let started = self.world.init(&own, pool);
+        let (file, output) = started.map_err(|refusal| ("init refuses a step".to_owned(), refusal))?;
 
-        // Own settings of a new pool are judged before its variables are known.
-        if admitted.is_err() && breaches.is_empty() {
-            let new_variables = Place::Variable(self.stored.pools.len());
-            breaches = webhook_breaches(&self.stored, &wanted.only(|place| place != new_variables));
-            breaches.retain(|breach| matches!(breach, Breach::Fall { kind: "a woken line", .. }));
+        let wanted = own.retention(pool);
+        let want = without_cuts(&former, &wanted);
+        let written = Deployment::of_file(&file);
+        if written.retention(0) != want {
+            let details = format!("{:?} after {former:?}, for {own:?}", written.lines);
+            return Err(("init writes another retention".to_owned(), details));
         }
-        self.judge("webhook", &breaches, &admitted, wanted)?;
-        if let Err(refusal) = admitted {
-            return Ok(Some(("webhook", breaches, refusal)));
+        if want != wanted {
+            self.expect("init holds back a cut", &output, "keeps its longer retention", &own)?;
         }
-        self.stored = wanted.clone();
 
-        for pool in wanted.brokers() {
-            let own = wanted.only(|place| place.pool().is_none_or(|own| own == pool));
-            let last = self.last_starts.get(&pool);
-            if last.is_some_and(|last| last.lines == own.lines) {
-                continue;
-            }
+        let lines = written.all_lines().into_iter().map(|line| (line.key, line.value));
+        self.seen.samples.insert(lines.collect(), format!("{file}model={}\n", want.join(" ")));
+        self.last_starts.insert(pool, (own, want));
+        Ok(())
+    }
 
-            let breaches = last.map(|last| falls(&own, pool, last, pool)).unwrap_or_default();
-            let started = self.world.init(wanted, pool);
-            self.judge("init", &breaches, &started, wanted)?;
-            let file = match started {
-                Ok(file) => file,
-                Err(refusal) => return Ok(Some(("init", breaches, refusal))),
-            };
-            self.seen.samples.insert(SUBJECTS.iter().map(|subject| own.kept(pool, subject)).collect(), file);
-            self.last_starts.insert(pool, own);
-        }
-        Ok(None)
+    fn expect(&mut self, claim: &str, output: &str, want: &str, wanted: &Deployment) -> Result<(), Exception> {
+        self.seen.count(claim);
+        let details = format!("{output}\nstored: {:?}\nwanted: {wanted:?}", self.stored);
+        if output.contains(want) { Ok(()) } else { Err((format!("it is not true that {claim}"), details)) }
     }
 
     fn judge<T>(
         &mut self,
         program: &str,
-        breaches: &[Breach],
+        breaches: &[DeadLine],
         result: &Result<T, String>,
         wanted: &Deployment,
     ) -> Result<(), Exception> {
@@ -223,69 +230,12 @@ impl<'a> History<'a> {
         match (breaches.first(), result) {
             (None, Ok(_)) => Ok(()),
             (None, Err(refusal)) => Err((format!("{program} refuses a good step"), format!("{refusal}\n{details}"))),
-            (Some(breach), Ok(_)) => Err((format!("{program} admits {}", breach.kind()), details)),
-            (Some(breach), Err(_)) => {
-                self.seen.count(&format!("{program} refuses {}", breach.kind()));
+            (Some((_, defect)), Ok(_)) => Err((format!("{program} admits a line: {defect:?}"), details)),
+            (Some((_, defect)), Err(_)) => {
+                self.seen.count(&format!("{program} refuses a line: {defect:?}"));
                 Ok(())
             }
         }
-    }
-
-    async fn take_way_out(
-        &mut self,
-        wanted: &mut Deployment,
-        breaches: &[Breach],
-        refusal: &str,
-    ) -> Result<(), &'static str> {
-        let refused = wanted.clone();
-        let pool = match breaches.iter().find(|breach| matches!(breach, Breach::Fall { .. })) {
-            Some(Breach::Fall { pool, .. }) if refusal.contains("To keep the records") => *pool,
-            _ => {
-                let Breach::DeadLine(line, defect) = &breaches[0] else { return Err("a refusal has no way out") };
-                let is_named = ways_out::correct(wanted, line, *defect, refusal);
-                return if is_named { Ok(()) } else { Err("a refusal does not say where the line belongs") };
-            }
-        };
-
-        let mut ways = ways_out::printed(refusal, "To delete them, ", wanted, pool);
-        let keeps = ways.is_empty() || self.random.happens_per_mille(500);
-        if keeps {
-            ways = ways_out::printed(refusal, "To keep the records, ", wanted, pool);
-        }
-        self.seen.count(if keeps { "keep" } else { "delete" });
-
-        for way in &ways {
-            match way {
-                WayOut::Remove(line) => wanted.remove(line),
-                WayOut::Write(line) | WayOut::WriteFirst(line) => {
-                    if !breaches.iter().any(|breach| breach.has_lost(line.key)) {
-                        return Err("a way out has another unit");
-                    }
-                    wanted.set(line.clone());
-                }
-            }
-            if let WayOut::WriteFirst(line) = way {
-                self.stored.set(line.clone());
-                self.world.apply(&self.stored).await.map_err(|_| "a first change is refused")?;
-            }
-        }
-        if ways.is_empty() { Err("a refusal has no way out") } else { self.check_effect(&refused, wanted, breaches) }
-    }
-
-    /// A way out makes no other pool keep less than it does now, and than it would have with the refused step.
-    fn check_effect(&self, refused: &Deployment, wanted: &Deployment, breaches: &[Breach]) -> Result<(), &'static str> {
-        let is_falling =
-            |own: usize| breaches.iter().any(|one| matches!(one, Breach::Fall { pool, .. } if *pool == own));
-        for (&pool, last) in self.last_starts.iter().filter(|(pool, _)| wanted.brokers().contains(pool)) {
-            for subject in &SUBJECTS {
-                let kept = wanted.kept(pool, subject);
-                let is_cut = [last, refused].iter().all(|other| deletes_more(&kept, &other.kept(pool, subject)));
-                if is_cut && !is_falling(pool) && !refused.falls(pool, last, pool).contains(&subject) {
-                    return Err("a way out deletes records of another pool");
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Most lines are about the time, so that they meet.
@@ -325,19 +275,6 @@ impl<'a> History<'a> {
     }
 }
 
-impl Breach {
-    fn kind(&self) -> String {
-        match self {
-            Self::DeadLine(_, defect) => format!("a line: {defect:?}"),
-            Self::Fall { kind, .. } => (*kind).to_owned(),
-        }
-    }
-
-    fn has_lost(&self, key: &str) -> bool {
-        matches!(self, Self::Fall { former: Some(line), .. } if line.key == key)
-    }
-}
-
 impl Coverage {
     fn count(&mut self, kind: &str) {
         *self.counts.entry(kind.to_owned()).or_default() += 1;
@@ -348,35 +285,8 @@ impl Coverage {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("retention");
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(&folder).unwrap();
-        for (number, (kept, file)) in self.samples.iter().enumerate() {
-            fs::write(folder.join(format!("{number}.properties")), format!("{file}model={}\n", kept.join(" ")))
-                .unwrap();
+        for (number, sample) in self.samples.values().enumerate() {
+            fs::write(folder.join(format!("{number}.properties")), sample).unwrap();
         }
     }
-}
-
-fn webhook_breaches(stored: &Deployment, wanted: &Deployment) -> Vec<Breach> {
-    let [before, now] = [stored, wanted].map(|deployment| deployment.only(Place::is_seen_by_webhook));
-    let added = now.all_lines().into_iter().filter(|line| !before.all_lines().contains(line));
-    let mut breaches =
-        Vec::from_iter(added.filter_map(|line| Some(Breach::DeadLine(line.clone(), now.defect(&line)?))));
-
-    for pool in now.brokers() {
-        let compared = if pool < before.pools.len() { vec![pool] } else { before.brokers() };
-        breaches.extend(compared.into_iter().flat_map(|former| falls(&now, pool, &before, former)));
-    }
-    breaches
-}
-
-fn falls(now: &Deployment, pool: usize, before: &Deployment, former: usize) -> Vec<Breach> {
-    let breach = |subject| {
-        let kind = match now.line_in_use(pool, subject) {
-            Some(line) if before.has_for_other_role(&line) => "a woken line",
-            _ if pool != former => "a new pool",
-            Some(_) => "a fall to a hidden line",
-            None => "a fall to the default",
-        };
-        Breach::Fall { pool, kind, former: before.line_in_use(former, subject) }
-    };
-    now.falls(pool, before, former).into_iter().map(breach).collect()
 }

@@ -95,6 +95,15 @@ impl Line {
 }
 
 impl Deployment {
+    /// One broker with this `server.properties`.
+    pub(super) fn of_file(text: &str) -> Self {
+        let line = |key: &&'static str| {
+            let value = text.lines().find_map(|line| line.strip_prefix(*key)?.strip_prefix('='))?;
+            Some(((Place::Section("all"), *key), value.to_owned()))
+        };
+        Self { pools: vec!["broker"], lines: SUBJECTS.iter().flat_map(|one| one.keys).filter_map(line).collect() }
+    }
+
     pub(super) fn set(&mut self, line: Line) {
         self.lines.insert((line.place, line.key), line.value);
     }
@@ -107,6 +116,11 @@ impl Deployment {
         let mut part = self.clone();
         part.lines.retain(|(place, _), _| is_kept(*place));
         part
+    }
+
+    /// What a pod of this pool can see.
+    pub(super) fn of_pool(&self, pool: usize) -> Self {
+        self.only(|place| place.pool().is_none_or(|own| own == pool))
     }
 
     /// Without the entries of `envFrom` that `env` has too, because the kubelet drops them.
@@ -124,7 +138,7 @@ impl Deployment {
         (0..self.pools.len()).filter(|pool| self.pools[*pool] != "controller").collect()
     }
 
-    pub(super) fn read_by(&self, pool: usize) -> Vec<Line> {
+    fn read_by(&self, pool: usize) -> Vec<Line> {
         let is_read = |line: &Line| match line.place {
             Place::Section(role) | Place::File(_, role) => role == "all" || role == self.pools[pool],
             Place::EnvFrom(_) | Place::Variable(_) => true,
@@ -133,13 +147,21 @@ impl Deployment {
         of_pool.filter(is_read).collect()
     }
 
-    pub(super) fn line_in_use(&self, pool: usize, subject: &Subject) -> Option<Line> {
+    fn line_in_use(&self, pool: usize, subject: &Subject) -> Option<Line> {
         let lines = self.read_by(pool);
         subject.keys.iter().find_map(|key| lines.iter().rfind(|line| line.key == *key)).cloned()
     }
 
     pub(super) fn kept(&self, pool: usize, subject: &Subject) -> String {
         self.line_in_use(pool, subject).map_or(subject.default.to_owned(), |line| line.kept())
+    }
+
+    pub(super) fn retention(&self, pool: usize) -> Vec<String> {
+        SUBJECTS.iter().map(|subject| self.kept(pool, subject)).collect()
+    }
+
+    pub(super) fn defects(&self, lines: Vec<Line>) -> Vec<(Line, Defect)> {
+        lines.into_iter().filter_map(|line| self.defect(&line).map(|defect| (line, defect))).collect()
     }
 
     /// Rule 1.
@@ -156,28 +178,48 @@ impl Deployment {
         readers.iter().any(|pool| deletes_more(&self.kept(*pool, subject), &line.kept())).then_some(Defect::Hidden)
     }
 
-    pub(super) fn readers(&self, line: &Line) -> Vec<usize> {
+    fn readers(&self, line: &Line) -> Vec<usize> {
         let is_same = |own: &Line| own.place.without_pool() == line.place.without_pool() && own.has_same_text(line);
         self.brokers().into_iter().filter(|pool| self.read_by(*pool).iter().any(is_same)).collect()
     }
 
-    /// Rule 2: what `pool` keeps less of than the pool `former` of `before`, although no new or changed line says so.
-    pub(super) fn falls(&self, pool: usize, before: &Self, former: usize) -> Vec<&'static Subject> {
-        let mut lines = self.read_by(pool);
-        lines.retain(|line| !before.has_for_other_role(line));
-        let former_lines = before.read_by(former);
-        let is_new = |line: Line| {
-            let count = |lines: &[Line]| lines.iter().filter(|other| other.has_same_text(&line)).count();
-            count(&lines) > count(&former_lines)
-        };
+    /// Moves a refused line to where the refusal wants it. `false` if the refusal does not say that.
+    pub(super) fn correct(&mut self, line: &Line, defect: Defect, refusal: &str) -> bool {
+        let before = self.clone();
+        self.remove(line);
 
-        let is_shorter = |subject: &&Subject| deletes_more(&self.kept(pool, subject), &before.kept(former, subject));
-        SUBJECTS.iter().filter(is_shorter).filter(|one| !self.line_in_use(pool, one).is_some_and(is_new)).collect()
+        match (defect, line.subject()) {
+            (Defect::OtherRole, _) => {
+                self.set(Line { place: Place::Section("all"), ..line.clone() });
+                refusal.contains("want it in properties.all")
+            }
+            (Defect::Hidden, Some(subject)) => {
+                let hiding = before.readers(line).into_iter().filter_map(|pool| before.line_in_use(pool, subject));
+                let shorter = Vec::from_iter(hiding.filter(|other| deletes_more(&other.kept(), &line.kept())));
+                for other in &shorter {
+                    let value = match line.kept().parse::<i64>() {
+                        Ok(kept) if kept > 0 => (kept / unit_ms(other.key)).to_string(),
+                        _ => line.kept(),
+                    };
+                    self.set(Line { value, ..other.clone() });
+                }
+                shorter.iter().any(|other| refusal.contains(&format!("by `{}: {}`", other.key, other.value)))
+            }
+            (Defect::Misspelt | Defect::Hidden, _) => refusal.contains(line.key),
+        }
     }
+}
 
-    pub(super) fn has_for_other_role(&self, line: &Line) -> bool {
-        self.all_lines().contains(line) && self.readers(line).is_empty()
+pub(super) fn has_cut(former: &[String], wanted: &[String]) -> bool {
+    wanted.iter().zip(former).any(|(new, old)| deletes_more(new, old))
+}
+
+/// Rule 3, for the values of [`SUBJECTS`]. A new policy takes effect only together with all limits.
+pub(super) fn without_cuts(former: &[String], wanted: &[String]) -> Vec<String> {
+    if has_cut(former, wanted) && former.last() != wanted.last() {
+        return former.to_vec();
     }
+    wanted.iter().zip(former).map(|(new, old)| if deletes_more(new, old) { old } else { new }.clone()).collect()
 }
 
 pub(super) fn unit_ms(key: &str) -> i64 {
@@ -189,7 +231,7 @@ pub(super) fn unit_ms(key: &str) -> i64 {
 }
 
 /// Whether Kafka deletes a record with `one` that it keeps with `other`.
-pub(super) fn deletes_more(one: &str, other: &str) -> bool {
+fn deletes_more(one: &str, other: &str) -> bool {
     match [one, other].map(str::parse::<i64>) {
         [Ok(one), Ok(other)] => one >= 0 && (other < 0 || one < other),
         _ => one.split(',').any(|policy| !other.contains(policy)),

@@ -14,8 +14,7 @@ use crate::support::fake_api_server::FakeApiObjects;
 use crate::support::local_cluster::{LocalCluster, text};
 
 pub(super) struct World {
-    /// Whether the ConfigMap announces the variables of the same commit.
-    is_of_chart: bool,
+    pub is_of_chart: bool,
     pub is_formed: bool,
     api: FakeApiObjects,
     /// By their paths, as they were sent.
@@ -34,16 +33,17 @@ impl World {
         Self { is_of_chart, is_formed: false, api, stored: BTreeMap::new(), machine, local_settings }
     }
 
-    /// Sends the changed objects in Helm's order, until one is refused.
-    pub(super) async fn apply(&mut self, deployment: &Deployment) -> Result<(), String> {
+    /// Sends the changed objects in Helm's order, until one is refused. Returns the warnings.
+    pub(super) async fn apply(&mut self, deployment: &Deployment) -> Result<String, String> {
+        let mut warnings = Vec::new();
         for (resource, path, object) in self.objects(deployment) {
             let old = self.stored.get(&path).unwrap_or(&Value::Null);
             if *old != object {
-                update_beside(&self.api, resource, old, &object).await?;
+                warnings.extend(update_beside(&self.api, resource, old, &object).await?);
                 self.store(path, object);
             }
         }
-        Ok(())
+        Ok(warnings.join("\n"))
     }
 
     pub(super) fn store_unseen(&mut self, deployment: &Deployment) {
@@ -74,8 +74,8 @@ impl World {
         check_files(&[&manifests], &inputs).remove(0).map(drop).map_err(|refusals| format!("{refusals:?}"))
     }
 
-    /// Returns the `server.properties` that `init` has written. A pod's first start gets the disk of a Kafka that has run.
-    pub(super) fn init(&self, deployment: &Deployment, pool: usize) -> Result<String, String> {
+    /// Returns the `server.properties` that `init` has written, and its output. A pod of a formed cluster gets a disk with records.
+    pub(super) fn init(&self, deployment: &Deployment, pool: usize) -> Result<(String, String), String> {
         let pod = format!("{}-0", pool_name(pool));
         let data = self.machine.path(&format!("pods/{pod}/data"));
         if self.is_formed && !data.exists() {
@@ -88,11 +88,11 @@ impl World {
             }
         }
 
-        self.run_init(deployment, pool, self.is_formed)?;
-        Ok(fs::read_to_string(self.machine.path(&format!("pods/{pod}/run/server.properties"))).unwrap())
+        let output = self.run_init(deployment, pool, self.is_formed)?;
+        Ok((fs::read_to_string(self.machine.path(&format!("pods/{pod}/run/server.properties"))).unwrap(), output))
     }
 
-    fn run_init(&self, deployment: &Deployment, pool: usize, is_formed: bool) -> Result<(), String> {
+    fn run_init(&self, deployment: &Deployment, pool: usize, is_formed: bool) -> Result<String, String> {
         let mut settings = self.local_settings.clone();
         settings["formed"] = json!(is_formed);
         settings["pools"] = pools(deployment);
@@ -109,7 +109,8 @@ impl World {
         let mut command = self.machine.command(&["init"], &[("POD_NAME", &format!("{}-0", pool_name(pool)))]);
         command.envs(variables(deployment, Place::EnvFrom(pool))).envs(variables(deployment, Place::Variable(pool)));
         let output = command.output().unwrap();
-        if output.status.success() { Ok(()) } else { Err(text(&output.stderr)) }
+        let printed = text(&output.stdout) + &text(&output.stderr);
+        if output.status.success() { Ok(printed) } else { Err(printed) }
     }
 
     /// The resource and the path of each object, and the object.
@@ -122,7 +123,7 @@ impl World {
         settings["apiVersion"] = json!("v1");
         settings["kind"] = json!("ConfigMap");
         if self.is_of_chart {
-            settings["metadata"]["annotations"] = announcements(deployment);
+            settings["metadata"]["annotations"] = json!({"kraftlet.dev/settings-revision": "1a"});
         }
 
         let mut objects = vec![("configmaps", "/api/v1/namespaces/prod/configmaps/events".to_owned(), settings)];
@@ -134,11 +135,11 @@ impl World {
     }
 }
 
-pub(super) fn pool_name(pool: usize) -> String {
+fn pool_name(pool: usize) -> String {
     format!("pool{pool}")
 }
 
-pub(super) fn variable_name(key: &str) -> String {
+fn variable_name(key: &str) -> String {
     format!("KAFKA_{}", key.to_uppercase().replace('.', "_"))
 }
 
@@ -191,21 +192,4 @@ fn stateful_set(deployment: &Deployment, pool: usize) -> Value {
     let env = variables(deployment, Place::Variable(pool)).into_iter();
     kafka["env"] = env.map(|(name, value)| json!({"name": name, "value": value})).collect();
     set
-}
-
-/// As `manifests/kafka/templates/_pools.tpl` writes them.
-fn announcements(deployment: &Deployment) -> Value {
-    let mut values = BTreeMap::new();
-    for ((place, key), value) in &deployment.lines {
-        if let Place::Variable(pool) = place
-            && *key != "retention.ms"
-        {
-            values.insert(format!("{}/{}", pool_name(*pool), variable_name(key)), value);
-        }
-    }
-    json!({
-        "kraftlet.dev/settings-revision": "1a",
-        "kraftlet.dev/retention-variables": Vec::from_iter(values.keys().cloned()).join(","),
-        "kraftlet.dev/retention-values": json!(values).to_string(),
-    })
 }
