@@ -59,11 +59,13 @@ async fn warning_for_a_topic_has_its_approval() {
             "move its keys",
         ),
     ] {
-        let warning = commit(&topic(old), &topic(new)).await.unwrap().remove(0);
-        assert!(warning.contains(want), "{warning}");
+        let warnings = commit(&topic(old), &topic(new)).await.unwrap();
+        assert!(warnings.concat().contains(want), "{warnings:?}");
+        let approval = warnings.iter().find(|warning| warning.contains("{resource")).unwrap();
+        assert!(approval.len() <= 250, "the API server would cut it: {approval}");
 
-        let approved = format!("{}\napprovals: [{}]", topic(new), pasted(&warning));
-        let warning = commit(&topic(old), &approved).await.unwrap().remove(0);
+        let approved = format!("{}\napprovals: [{}]", topic(new), pasted(approval));
+        let warning = commit(&topic(old), &approved).await.unwrap().concat();
         assert!(warning.contains(want) && warning.contains("The settings approve that"), "{warning}");
     }
 }
@@ -116,6 +118,24 @@ async fn cut_is_refused_beside_a_broker_of_0_10_0() {
 
         let result = update_beside(&objects, "statefulsets", &set_with_hours(None), &set_with_hours(Some("720"))).await;
         assert_eq!(result.is_ok(), is_admitted, "{pool} {version}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn first_approval_is_refused_beside_an_agent_of_0_10_0() {
+    let approved =
+        format!("{DEDICATED}\napprovals: [{{resource: topic/a, from: {{a: 2}}, to: {{a: 1}}, expires: 2020-01-01}}]");
+    let [without, with] = [DEDICATED, &approved].map(config_map);
+    for (pool, version, is_admitted) in
+        [("events", "0.10.0", false), ("quorum", "0.10.0", false), ("events", "0.11.0", true)]
+    {
+        let objects = with_agent(DEDICATED, pool, version);
+        assert_eq!(
+            update_beside(&objects, "configmaps", &without, &with).await.is_ok(),
+            is_admitted,
+            "{pool} {version}"
+        );
+        update_beside(&objects, "configmaps", &with, &without).await.unwrap();
     }
 }
 

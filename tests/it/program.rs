@@ -22,6 +22,7 @@ fn a_second_init_changes_nothing() {
         [
             "data/__cluster_metadata-0/00000000000000000000-0000000000.checkpoint",
             "data/kraftlet-disks.json",
+            "data/kraftlet-retention.json",
             "data/meta.properties",
             "run/accepted-settings.json",
             "run/client.properties",

@@ -122,7 +122,8 @@ impl<'a> Companions<'a> {
         // Without a signer, an entry names the principal of its service account.
         let values = first_block("how-to/connect-and-streams.md", "yaml")?;
         let (_, of_examples) = values.split_once("allow:").context("the guide has no entries")?;
-        let entries = (block_of_guide("yaml")? + &of_examples.replace("\n    ", "\n")).replace('\n', "\n  ");
+        let of_guide = first_block("how-to/topics-and-companions.md#ACLs for the programs around Kafka", "yaml")?;
+        let entries = ("\n".to_owned() + &of_guide + &of_examples.replace("\n    ", "\n")).replace('\n', "\n  ");
         let entries = Regex::new("namespace: kafka, serviceAccount: ([a-z-]+)")?
             .replace_all(&entries, "principal: 'User:CN=kafka.$1'");
         let settings = format!(
