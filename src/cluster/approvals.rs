@@ -131,8 +131,8 @@ impl<'a> Approvals<'a> {
         expires.parse().is_ok_and(|date: Date| date < self.date_after(0))
     }
 
-    /// The `problem`, followed by an approval that works. A message that is too long loses the end of the problem.
-    pub fn request(self, problem: &str, change: &HeldChange, is_used: impl Fn(&str) -> bool) -> String {
+    /// An approval that works, as one line of YAML.
+    pub fn entry(self, change: &HeldChange, is_used: impl Fn(&str) -> bool) -> String {
         let HeldChange { resource, from, to } = change.clone();
         let mut approval = Approval { resource, from, to, expires: String::new() };
         for days in (PRINTED_DAYS..=MAX_DAYS).chain(0..PRINTED_DAYS) {
@@ -141,13 +141,21 @@ impl<'a> Approvals<'a> {
                 break;
             }
         }
+        approval.render()
+    }
 
+    /// The `problem`, followed by its [`Self::entry`]. A message that is too long loses the end of the problem.
+    pub fn request(self, problem: &str, change: &HeldChange, is_used: impl Fn(&str) -> bool) -> String {
         let matching = self.entries.iter().filter(|entry| change.is_approved_by(entry));
         let defect = matching.filter_map(|entry| self.defect(entry)).next();
         let ignored = defect.map_or_default(|defect| format!(". Its approval is ignored, because {defect}"));
-        let advice = format!(". To approve it, add this entry to `approvals` in the settings: {}", approval.render());
-        let length = BoundedText::MAX_CHARS.saturating_sub(advice.chars().count());
-        format!("{:.length$}{advice}", format!("{problem}{ignored}"))
+        let entry = self.entry(change, is_used);
+        let advice = format!(". To approve it, add this entry to `approvals` in the settings: {entry}");
+
+        let problem = format!("{problem}{ignored}");
+        let room = BoundedText::MAX_CHARS.saturating_sub(advice.chars().count() + 1);
+        let ellipsis = if problem.chars().count() > room { "…" } else { "" };
+        format!("{problem:.room$}{ellipsis}{advice}")
     }
 
     /// A warning for each entry that is ignored. An expired one needs none.

@@ -65,7 +65,7 @@ pub(crate) use access_rules::is_open_without_acls;
 pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
 pub use approvals::{Approval, Approvals, HeldChange};
 pub use broker_retention::{
-    RetentionBasis, StoredRetention, broker_retention, describe_held_retention, with_held_retention,
+    RetentionBasis, StoredRetention, broker_retention, describe_held_retention, is_lost_retention, with_held_retention,
 };
 pub use certificate::CertificateConfig;
 pub(crate) use certificate::{parse_duration, parse_lifetime};

@@ -343,6 +343,9 @@ mod tests {
         ("certificates: {a: {crls: [", "a,", "]}}", "certificates.a.crls", 64),
         ("superUsers: [", "a,", "]", "superUsers", 1000),
         ("scramUsers: [", "{name: a, mechanism: PLAIN, passwordFile: f},", "]", "scramUsers", 1000),
+        ("approvals: [", "{resource: a, from: {}, to: {}, expires: a},", "]", "approvals", 1000),
+        ("approvals: [{resource: a, to: {}, expires: a, from: {", "a#: x,", "}}]", "approvals[0].from", 100),
+        ("approvals: [{resource: a, from: {}, expires: a, to: {", "a#: x,", "}}]", "approvals[0].to", 100),
         ("topics: [", "{name: a#},", "]", "topics", 5000),
         ("topics: [{name: a, config: {", "a#: x,", "}}]", "topics[0].config", 100),
         (

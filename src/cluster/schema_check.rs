@@ -253,7 +253,7 @@ mod tests {
                 r#"1:13 `apiVersion` is "kraftlet.dev/v2"; want kraftlet.dev/v1"#,
                 "3:7 `name` is a list; want a string",
                 r#"5:9 `formed` is "yes"; want true or false"#,
-                "6:1 unknown key `repliacs`; known here: agent, apiVersion, authorizer, bindHost, bootstrapService, certificates, clients, \
+                "6:1 unknown key `repliacs`; known here: agent, apiVersion, approvals, authorizer, bindHost, bootstrapService, certificates, clients, \
                  clusterDomain, clusterId, consumerLagMetrics, formed, host, kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, \
                  properties, propertiesFolder, quorum, reload, runFolder, scramUsers, scramUsersFolder, service, storage, \
                  strictProperties, superUsers, topics",

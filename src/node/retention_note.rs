@@ -102,7 +102,11 @@ impl RetentionNote {
     fn content(&self, stored: &StoredRetention, properties: &ServerProperties) -> NoteContent {
         let of_node = properties.of_other_roles.iter().chain(&properties.replaced).chain(&properties.lines);
         let of_node = of_node.filter(|line| is_retention(smallest_unit_key(&line.key))).cloned();
-        let values = stored.values.iter().map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Derived));
+        // 0.10.0 would take a reference with its unit for another one.
+        let of_lines = broker_retention(&ServerProperties::of_user(of_node.clone().collect()));
+        let values =
+            stored.values.iter().filter(|(key, value)| !value.contains("${") || of_lines.get(*key) != Some(value));
+        let values = values.map(|(key, value)| PropertyLine::new(key, value, PropertyOrigin::Derived));
         let noted =
             |line: PropertyLine| NotedLine { origin: line.origin.to_string(), key: line.key, value: line.value };
         NoteContent {

@@ -33,6 +33,16 @@ impl FormerAgents {
         }
     }
 
+    /// Such an agent would take the settings for invalid, and apply no further change.
+    pub(crate) fn check_approvals(&self) -> Result<(), InjectionRefusal> {
+        let Some(pod) = self.broker.as_ref().or(self.controller.as_ref()) else { return Ok(()) };
+        let message = format!(
+            "pod {pod} still has an agent of kraftlet 0.10.0, which does not accept `approvals`. Restart all pods with the new \
+             agent first"
+        );
+        Err(InjectionRefusal::new(Reason::SettingsInvalid, message))
+    }
+
     pub(crate) fn check(&self, warnings: &[Finding]) -> Result<(), InjectionRefusal> {
         for warning in warnings.iter().filter(|warning| Self::may_apply(warning)) {
             let pod = if warning.reason == Reason::RetentionDropped { &self.broker } else { &self.controller };

@@ -94,6 +94,9 @@ pub(crate) async fn review_change(
     if findings.iter().any(FormerAgents::may_apply) {
         stored.former_agents(before).await?.check(&findings)?;
     }
+    if before.approvals.is_empty() && !now.approvals.is_empty() {
+        stored.former_agents(before).await?.check_approvals()?;
+    }
     Ok(findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect())
 }
 

@@ -82,8 +82,8 @@ fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
     remaining.extend(resources_with_acls(before, |entry| entry.keeps_acls));
     let (kind, pattern) = first_uncovered(&resources_with_acls(before, |_| true), &remaining)?;
     let message = format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the removal of its last ACL opens the {kind} {pattern:?} to all. The agents \
-         withdraw the ACL, but keep the {kind} closed until you add the approval that `kubectl kraftlet status` prints"
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the removal of its last ACL opens the {kind} {pattern:?} to all. It stays \
+         closed until you add the approval that `kubectl kraftlet status` prints"
     );
     Some(Finding::warning(Reason::ResourceOpenedToAll, message))
 }

@@ -14,6 +14,9 @@ use crate::cluster::topic_retention::{TopicChange, describe_topic_change};
 /// All refusals are in one message.
 const MAX_REFUSALS: usize = 5;
 
+/// With its text and its reason, such an approval fits into the 250 bytes of a warning.
+const MAX_ENTRY_BYTES: usize = 200;
+
 /// The entries of `now` that Kafka would refuse, or that have a retention in seconds, apart from those that are `before` too.
 pub fn topic_refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     let brokers: usize = now.pools.iter().filter(|pool| pool.roles.is_broker()).map(|pool| pool.ordinals().len()).sum();
@@ -47,14 +50,14 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
         if let Some(held) = change.held() {
             let steps = describe_topic_change(&held, &defaults);
             let problem = format!("topics: {}: the change of {steps} deletes records", new.name);
-            deletions.push(Finding::warning(Reason::RetentionDropped, with_approval(update, &problem, &held)));
+            deletions.extend(with_approval(update, Reason::RetentionDropped, &problem, &held));
         }
         if let Some((from, to)) = old.partitions.zip(new.partitions).filter(|(from, to)| from < to)
             && let Some(held) = change.held_partitions(usize::try_from(from).unwrap_or_default(), to)
         {
             let problem =
                 format!("topics: {}: if this compacted topic has records, more partitions move its keys", new.name);
-            deletions.push(needs_care(&with_approval(update, &problem, &held)));
+            deletions.extend(with_approval(update, Reason::ChangeNeedsCare, &problem, &held));
         }
 
         let has_fewer = new.partitions.zip(old.partitions).is_some_and(|(new, old)| new < old);
@@ -66,14 +69,25 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
     [topic_refusals(Some(before), now), deletions, ineffective].concat()
 }
 
-/// Only the agents know whether an approval was used, so no entry of the stored settings is printed again.
-fn with_approval(update: SettingsUpdate<'_>, problem: &str, held: &HeldChange) -> String {
+/// The approval is a warning of its own, because the API server cuts long ones.
+fn with_approval(update: SettingsUpdate<'_>, reason: Reason, problem: &str, held: &HeldChange) -> Vec<Finding> {
     let approvals = Approvals { entries: &update.now.approvals, now: update.time };
     if !approvals.of(held, |_| false).is_empty() {
-        return format!("{problem}. The settings approve that, unless their approval was used before");
+        return vec![Finding::warning(
+            reason,
+            format!("{problem}. The settings approve that, unless their approval was used before"),
+        )];
     }
-    let may_be_used = |id: &str| update.before.approvals.iter().any(|approval| approval.id() == id);
-    approvals.request(&format!("{problem}. The agents hold it back"), held, may_be_used)
+
+    // Only the agents know whether an approval was used, so no entry of the stored settings is printed again.
+    let entry = approvals.entry(held, |id| update.before.approvals.iter().any(|approval| approval.id() == id));
+    let warning = Finding::warning(
+        reason,
+        format!("{problem}. It waits for an approval, which `kubectl kraftlet doctor` prints"),
+    );
+    let approval =
+        (entry.len() <= MAX_ENTRY_BYTES).then(|| needs_care(&format!("to approve, add to `approvals`: {entry}")));
+    [warning].into_iter().chain(approval).collect()
 }
 
 /// Each with the entry of that name in `before`.

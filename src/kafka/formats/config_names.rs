@@ -149,7 +149,8 @@ pub fn topic_synonyms() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 pub fn broker_key_of(topic_key: &str) -> Option<&'static str> {
-    topic_synonyms().find(|(key, _)| *key == topic_key).map(|(_, broker_key)| broker_key)
+    static BROKER_KEYS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| topic_synonyms().collect());
+    BROKER_KEYS.get(topic_key).copied()
 }
 
 /// The keys that Kafka can change while it runs, both for one node and for the cluster.

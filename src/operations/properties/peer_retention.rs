@@ -1,6 +1,9 @@
 //! The retention that a broker takes from other brokers. Their values only ever extend it.
 
-use crate::cluster::{Retention, RetentionBasis, ServerProperties, StoredRetention, broker_retention, retention_keys};
+use crate::cluster::{
+    Retention, RetentionBasis, ServerProperties, StoredRetention, broker_retention, is_cleanup_policy,
+    is_lost_retention, retention_keys,
+};
 use crate::kafka::NodeConfig;
 use crate::operations::properties::observed::ObservedKey;
 
@@ -41,28 +44,35 @@ pub fn first_retention(wanted: &Retention, disk: BrokerDisk, peers: &[PeerRetent
     let of_pool = responses(peers, true);
     let of_others = if disk == BrokerDisk::OfAnyPool { responses(peers, false) } else { Vec::new() };
     let defaults = broker_retention(&ServerProperties::default());
+    let has_other_policy = wanted.iter().any(|(key, value)| is_cleanup_policy(key) && defaults.get(key) != Some(value));
     let sources = match disk {
         _ if !of_pool.is_empty() => of_pool.clone(),
         BrokerDisk::DamagedNote => return StoredRetention::lost(wanted.clone()),
+        // The records may have had either policy.
+        BrokerDisk::MissingNote if has_other_policy => return StoredRetention::lost(wanted.clone()),
         BrokerDisk::MissingNote => vec![&defaults],
         BrokerDisk::OfAnyPool | BrokerDisk::OfKnownPool => of_others.clone(),
     };
 
     let mut stored = StoredRetention::new(wanted.clone());
     for (key, value) in sources.into_iter().flatten() {
-        stored.extend_to(key, value);
+        stored.adopt(key, value);
     }
 
     // While the other pools are down, the brokers of a new pool could confirm each other's value. And only the agent learns
     // the value behind a reference.
     let has_reference = wanted.values().any(|value| value.contains("${"));
     let is_compared = !of_others.is_empty() && (!has_reference || !of_pool.is_empty());
-    if disk == BrokerDisk::OfAnyPool && peers.iter().any(|peer| !peer.is_of_pool) && !is_compared {
+    let awaits_others = peers.iter().any(|peer| !peer.is_of_pool) && !is_compared;
+    let awaits_pool = peers.iter().any(|peer| peer.is_of_pool) && of_pool.is_empty();
+    if disk == BrokerDisk::OfAnyPool && (awaits_others || awaits_pool) {
         stored.basis = RetentionBasis::NewBroker;
     }
     stored
 }
 
+/// Without those of brokers that have lost their own retention.
 pub(super) fn responses(peers: &[PeerRetention], is_of_pool: bool) -> Vec<&Retention> {
-    peers.iter().filter(|peer| peer.is_of_pool == is_of_pool).filter_map(|peer| peer.retention.as_ref()).collect()
+    let all = peers.iter().filter(|peer| peer.is_of_pool == is_of_pool).filter_map(|peer| peer.retention.as_ref());
+    all.filter(|retention| !is_lost_retention(retention)).collect()
 }

@@ -65,7 +65,7 @@ impl RetentionGuard {
                 && self.stored.values.get(&key) != Some(&value)
             {
                 // The approval of a value that waits for a restart ends with that value.
-                self.stored.extend_to(&key, running);
+                self.stored.adopt(&key, running);
             }
         }
     }
@@ -92,33 +92,42 @@ impl RetentionGuard {
             if let Some(value) = observed.present()
                 && wanted.values.get(key).is_some_and(|value| value.is_live)
             {
-                self.stored.extend_to(key, value);
+                self.stored.adopt(key, value);
             }
         }
     }
 
     /// Whether the brokers of the own pool, or those of the others, are still needed for [`Self::compare_with_peers`].
     pub fn needs_peer(&self, is_of_pool: bool) -> bool {
-        !self.has_compared && is_of_pool == (self.stored.basis != RetentionBasis::NewBroker)
+        if is_of_pool { !self.has_compared } else { self.stored.basis == RetentionBasis::NewBroker }
     }
 
     /// A broker with a damaged note takes the retention of its pool in place of none.
     pub fn compare_with_peers(&mut self, wanted: &WantedProperties, configs: &[NodeConfig], peers: &[PeerRetention]) {
-        let responses = responses(peers, self.needs_peer(true));
-        if responses.is_empty() {
+        let [of_pool, of_others] = [true, false].map(|is_of_pool| responses(peers, is_of_pool));
+        if of_pool.is_empty() && of_others.is_empty() {
             return;
         }
 
         let mut keys = Vec::from_iter(plain_keys(wanted, configs).map(|observed| observed.key));
+        let has_own_policy = self.stored.basis == RetentionBasis::Known || self.has_compared;
         if self.stored.basis == RetentionBasis::Lost {
             self.stored = StoredRetention::new(broker_retention(&wanted.properties));
             keys = retention_keys().collect();
         }
-        for (key, value) in responses.into_iter().flatten().filter(|(key, _)| keys.contains(&key.as_str())) {
-            self.stored.extend_to(key, value);
+        let take = if has_own_policy { StoredRetention::extend_to } else { StoredRetention::adopt };
+        // The policy of the own pool comes last, so that it wins.
+        for (key, value) in of_others.iter().chain(&of_pool).copied().flatten() {
+            if keys.contains(&key.as_str()) {
+                take(&mut self.stored, key, value);
+            }
         }
-        self.stored.basis = RetentionBasis::Known;
-        self.has_compared = true;
+
+        self.has_compared |= !of_pool.is_empty();
+        let has_response = |peer: &PeerRetention| !responses(peers, peer.is_of_pool).is_empty();
+        if peers.iter().all(has_response) {
+            self.stored.basis = RetentionBasis::Known;
+        }
     }
 
     /// `configs` are all keys of the node. Without them, the step has only the message.
@@ -152,7 +161,6 @@ impl RetentionGuard {
             self.stored.set(key, value);
         }
         self.stored.basis = RetentionBasis::Known;
-        self.has_compared = true;
     }
 }
 

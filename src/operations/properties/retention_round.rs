@@ -84,7 +84,7 @@ impl RetentionRound {
         self.guard.observe_kafka(wanted, configs);
         let peers = self.query_peers(context).await;
         self.guard.compare_with_peers(wanted, configs, &peers);
-        self.awaits_peers = !peers.is_empty() && peers.iter().all(|peer| peer.retention.is_none());
+        self.awaits_peers = peers.iter().any(|peer| self.guard.needs_peer(peer.is_of_pool));
         self.guard.follow_settings(wanted);
 
         let entries = context.state.approvals.borrow().clone();
@@ -99,13 +99,17 @@ impl RetentionRound {
     async fn query_peers(&self, context: &SidecarContext) -> Vec<PeerRetention> {
         let cluster = context.controllers();
         let brokers = cluster.nodes.iter().filter(|node| node.pool.roles.is_broker());
-        let is_of_pool = self.guard.needs_peer(true);
-        let needed = brokers.filter(|node| self.guard.needs_peer(node.pool.stateful_set == self.guard.pool));
+        let peers = brokers.map(|node| (node.node_id, node.pool.stateful_set == self.guard.pool));
         let needed =
-            Vec::<NodeId>::from_iter(needed.map(|node| node.node_id).filter(|id| *id != context.channels.node_id));
+            peers.filter(|(id, is_of_pool)| *id != context.channels.node_id && self.guard.needs_peer(*is_of_pool));
+        let (node_ids, are_of_pool): (Vec<NodeId>, Vec<bool>) = needed.unzip();
 
-        let responses = read_broker_configs(context, &needed, retention_of_agents).await;
-        responses.into_iter().map(|retention| PeerRetention { is_of_pool, retention }).collect()
+        let responses = read_broker_configs(context, &node_ids, retention_of_agents).await;
+        are_of_pool
+            .into_iter()
+            .zip(responses)
+            .map(|(is_of_pool, retention)| PeerRetention { is_of_pool, retention })
+            .collect()
     }
 
     /// Returns the obstacle.
