@@ -84,6 +84,7 @@
 //! | [`operations::replacement`] | the replacement of a lost machine or disk |
 //! | [`operations::outage`] | the partitions that clients cannot use |
 //! | [`operations::recovery`] | the recovery of a lost quorum |
+//! | [`operations::rounds`] | the choice of the agent that writes properties, topics and users for the whole cluster |
 //! | [`operations::properties`] | the properties that change without a restart |
 //! | [`operations::declarations`] | the topics of the settings, and the SCRAM users of a Secret |
 //! | [`operations::access`] | the rights of applications, the revocation of certificates, and the commands about clients |

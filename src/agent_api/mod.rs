@@ -23,7 +23,7 @@ pub use client::{
     send_revocations, wait_for_stop_report,
 };
 pub use cluster_health::{MissingPods, disagreements, evaluate_cluster, healthy_for, missing_pods_unknown, reports};
-pub use orders::{AcceptedOrder, FeatureUpgrade, OrderKind, RebalanceStep};
+pub use orders::{AcceptedOrder, FactorMode, FactorOrder, FeatureUpgrade, OrderKind, RebalanceStep};
 pub use page::cluster_page::{PodResponse, render_cluster_page};
 pub use page::html::{DisplayLevel, StatusLabel};
 pub use page::node_status::{broker_label, controller_label};

@@ -46,7 +46,7 @@ pub enum FeatureUpgrade {
 }
 
 /// The caller repeats the order until the broker has its share. So the moves end when the caller does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RebalanceStep {
     /// Only reports what is left to move.
     Check,
@@ -54,6 +54,24 @@ pub enum RebalanceStep {
     Move,
     /// Moves nothing, and makes the broker the leader of the next partitions whose first replica it has.
     ElectLeaders,
+    /// One step towards the declared replication factor of a topic.
+    Factor(FactorOrder),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FactorOrder {
+    pub topic: String,
+    pub mode: FactorMode,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum FactorMode {
+    /// Only reports what is left to change.
+    Check,
+    /// Refuses a topic that has too many replicas.
+    Raise,
+    RaiseOrLower,
 }
 
 #[derive(Deserialize)]
@@ -109,6 +127,8 @@ order_paths! { body;
     "/v1/check-rebalance", Self::Rebalance(RebalanceStep::Check) => Self::Rebalance(RebalanceStep::Check);
     "/v1/rebalance", Self::Rebalance(RebalanceStep::Move) => Self::Rebalance(RebalanceStep::Move);
     "/v1/elect-leaders", Self::Rebalance(RebalanceStep::ElectLeaders) => Self::Rebalance(RebalanceStep::ElectLeaders);
+    "/v1/replication-factor", Self::Rebalance(RebalanceStep::Factor(_)) =>
+        Self::Rebalance(RebalanceStep::Factor(serde_json::from_slice(body).map_err(|error| unreadable(&error))?));
     "/v1/log-level", Self::SetLogLevel(_) => Self::parse_log_level(body)?;
 }
 
@@ -142,18 +162,24 @@ impl OrderKind {
         if let Self::SetLogLevel(level) = self {
             return json!({"level": level.name()});
         }
+        if let Self::Rebalance(RebalanceStep::Factor(order)) = self {
+            return json!(order);
+        }
         self.certificate().map(|name| ("certificate", name.as_str())).into_iter().collect()
     }
 }
 
 pub(super) const SCALE_DOWN_PATH: &str = "/v1/scale-down";
 
+fn unreadable(error: &serde_json::Error) -> String {
+    format!("the order cannot be read: {}", BoundedText::new(error))
+}
+
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {
     if body.trim_ascii().is_empty() {
         return Ok(None);
     }
-    let unreadable = |error: serde_json::Error| format!("the order cannot be read: {}", BoundedText::new(error));
-    let body: OrderBody = serde_json::from_slice(body).map_err(unreadable)?;
+    let body: OrderBody = serde_json::from_slice(body).map_err(|error| unreadable(&error))?;
     // A newer plugin may add keys. But an order without a certificate is for all of them, so it has no unknown key.
     if let (None, Some(key)) = (&body.certificate, body.unknown.keys().next()) {
         return Err(format!("the order cannot be read: unknown field `{key}`; want `certificate`"));

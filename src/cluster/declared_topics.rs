@@ -9,10 +9,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::reporting::quoted;
-use crate::cluster::retention::readable_value;
+use crate::cluster::retention::{REMOTE_STORAGE, readable_value};
 use crate::cluster::schema_check::nearest_name;
 use crate::kafka;
-use crate::kafka::KafkaVersion;
+use crate::kafka::{ConfigLineEffect, KafkaVersion};
 use crate::pki::Fingerprint;
 
 /// A topic.
@@ -24,7 +24,7 @@ pub struct TopicSettings {
     /// The number of partitions; by default num.partitions. It can only be raised.
     #[serde(default)]
     pub partitions: Option<i32>,
-    /// The number of replicas of a new topic; by default default.replication.factor.
+    /// The number of replicas; by default default.replication.factor. An existing topic gets it by kubectl kraftlet rebalance.
     #[serde(default)]
     pub replication_factor: Option<i16>,
     /// Configs of the topic, such as retention.ms. The agents leave all other keys as they are.
@@ -51,7 +51,7 @@ const MAX_NAME_BYTES: usize = 249;
 
 /// Kafka creates no more at once (`MAX_PARTITIONS_PER_BATCH`). It has no such check for added ones, of which millions
 /// exhaust the controller's memory.
-const MAX_PARTITIONS: i32 = 10_000;
+pub(super) const MAX_PARTITIONS: i32 = 10_000;
 
 const TOPICS_OF_KAFKA: [&str; 5] =
     ["__cluster_metadata", "__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state"];
@@ -94,13 +94,17 @@ impl TopicSettings {
     }
 }
 
+pub fn is_topic_of_kafka(name: &str) -> bool {
+    TOPICS_OF_KAFKA.contains(&name.replace('.', "_").as_str())
+}
+
 fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {
     let name = topic.name.as_str();
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if matches!(name, "" | "." | "..") || name.len() > MAX_NAME_BYTES || !name.bytes().all(is_legal) {
         return Some(format!("the name is invalid; want 1 to {MAX_NAME_BYTES} letters, digits, '.', '_' and '-'"));
     }
-    if TOPICS_OF_KAFKA.contains(&name.replace('.', "_").as_str()) {
+    if is_topic_of_kafka(name) {
         return Some("Kafka creates this topic itself; want its settings in `properties`".to_owned());
     }
     if topic.partitions.is_some_and(|count| count < 1) || topic.replication_factor.is_some_and(|count| count < 1) {
@@ -109,7 +113,29 @@ fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {
     if let Some(count) = topic.partitions.filter(|count| *count > MAX_PARTITIONS) {
         return Some(format!("partitions is {count}; want at most {MAX_PARTITIONS}"));
     }
-    topic.config.iter().find_map(|(key, value)| config_defect(key, value, version))
+    topic.config.iter().find_map(|(key, value)| config_defect(key, value, version)).or_else(|| conflict(&topic.config))
+}
+
+/// What `LogConfig.validate` rejects beyond the range of each value, whatever the brokers' defaults are.
+fn conflict(config: &BTreeMap<String, String>) -> Option<String> {
+    let number = |key: &str| config.get(key)?.trim().parse::<i64>().ok();
+    if number("min.compaction.lag.ms").zip(number("max.compaction.lag.ms")).is_some_and(|(min, max)| min > max) {
+        return Some("min.compaction.lag.ms must not be above max.compaction.lag.ms".to_owned());
+    }
+    if number("compression.gzip.level") == Some(0) {
+        return Some("compression.gzip.level must be 1 to 9, or -1 for the default".to_owned());
+    }
+
+    if !config.get(REMOTE_STORAGE)?.trim().eq_ignore_ascii_case("true") {
+        return None;
+    }
+    if config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")) {
+        return Some(format!("a compacted topic cannot have {REMOTE_STORAGE}: remove one of the two"));
+    }
+    ["retention.ms", "retention.bytes"].into_iter().find_map(|key| {
+        let (total, local) = number(key).zip(number(&format!("local.{key}")))?;
+        (total >= 0 && (local == -1 || local > total)).then(|| format!("local.{key} must not be above {key}"))
+    })
 }
 
 fn config_defect(key: &str, value: &str, version: KafkaVersion) -> Option<String> {
@@ -117,13 +143,21 @@ fn config_defect(key: &str, value: &str, version: KafkaVersion) -> Option<String
         let expected = kafka::expected_value(version, known, value)?;
         return Some(format!("{key} is {}; want {expected}", quoted(value)));
     }
-    // A newer release, and Confluent's distribution, have further keys.
+    // Confluent's distribution has further keys.
     if !version.is_known() || key.starts_with("confluent.") {
         return None;
+    }
+
+    let effect = kafka::broker_key_of(key).map(|broker_key| kafka::config_line_effect(version, broker_key, value));
+    if let Some(ConfigLineEffect::Removed { release, instead }) = effect {
+        // The keys of topics are those of brokers without their prefix.
+        let advice = if instead.is_empty() { "remove it".to_owned() } else { instead.replace("log.", "") };
+        return Some(format!("Kafka {release} has removed the config {key}: {advice}"));
     }
 
     let names = Vec::from_iter(kafka::topic_keys(version).map(|known| known.name));
     let for_topics = names.iter().copied().find(|name| kafka::broker_key_of(name) == Some(key));
     let hint = for_topics.or_else(|| nearest_name(key, &names)).map(|name| format!("; did you mean {name}?"));
-    Some(format!("topics of Kafka {version} have no config {}{}", quoted(key), hint.unwrap_or_default()))
+    (hint.is_some() || version.has_known_configs())
+        .then(|| format!("topics of Kafka {version} have no config {}{}", quoted(key), hint.unwrap_or_default()))
 }

@@ -92,6 +92,10 @@ impl<'a> SchemaCheck<'a> {
             }
             if !keys.insert(key.as_str()) {
                 self.add_finding(*position, format!("duplicate key `{key}`"));
+            } else if is_null(value) && path.ends_with(".config") && !key.contains('.') {
+                // In braces, a comma ends a value.
+                let advice = "If it belongs to the value before it, quote that value, as in \"compact,delete\"";
+                self.add_finding(*position, format!("`{path}` has the key `{key}` without a value. {advice}"));
             } else if let Some(schema) = properties.and_then(|known| known.get(key)).or(additional) {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                 self.check_value(value, schema, *position, &path);
@@ -200,12 +204,13 @@ fn describe_expected_value(schema: &Json) -> String {
 /// The integers that a schema allows. For `uint32` and the like schemars writes no maximum.
 fn bounds(schema: &Json) -> RangeInclusive<i128> {
     let bound = |key: &str| schema.get(key).and_then(Json::as_i64).map(i128::from);
-    let of_format = match schema.get("format").and_then(Json::as_str) {
-        Some("uint8") => u8::MAX.into(),
-        Some("uint16") => u16::MAX.into(),
-        _ => u32::MAX.into(),
+    let (min, max): (i128, i128) = match schema.get("format").and_then(Json::as_str) {
+        Some("uint8") => (0, u8::MAX.into()),
+        Some("uint16") => (0, u16::MAX.into()),
+        Some("int32") => (i32::MIN.into(), i32::MAX.into()),
+        _ => (0, u32::MAX.into()),
     };
-    bound("minimum").unwrap_or(0)..=bound("maximum").unwrap_or(of_format)
+    bound("minimum").unwrap_or(min)..=bound("maximum").unwrap_or(max)
 }
 
 /// The known key that differs in at most two characters, for "did you mean".

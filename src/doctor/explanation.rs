@@ -37,6 +37,9 @@ pub fn explain(report: &mut DoctorReport, agents: &[AgentReport], facts: Option<
         changed_node::check_changed_nodes(&down, &snapshots, &[], &mut report.all);
     }
 
+    let declarations = snapshots.iter().flat_map(|snapshot| snapshot.declarations.values());
+    report.notes.extend(declarations.filter_map(|declared| declared.note.clone()));
+
     disk::add_held_changes(&mut report.all, &snapshots);
     report.all.extend(agents::unexplained_health(agents, &report.all, now));
     restart_advice::withdraw_harmful_restarts(&mut report.all, &snapshots, now);

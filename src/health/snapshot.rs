@@ -169,7 +169,7 @@ pub struct PropertiesSnapshot {
 }
 
 /// The topics or the SCRAM users that this pod has mounted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DeclarationSnapshot {
     /// That of the users is a hash with a secret key; `None` without that key, or without users.
@@ -179,6 +179,9 @@ pub struct DeclarationSnapshot {
     pub applied: Option<usize>,
     /// The first difference, or why the agent waits.
     pub obstacle: Option<BoundedText>,
+    /// Names the topics that are not declared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<BoundedText>,
 }
 
 /// Changes of the cluster that a person has yet to finish. Kafka serves as before, so they are not conditions. One

@@ -5,8 +5,8 @@
 
 use serde_json::Value;
 
-use crate::base::Reason;
-use crate::cluster::{Cluster, QuorumVoters, topic_refusals};
+use crate::base::{Finding, Reason};
+use crate::cluster::{Cluster, PodLines, QuorumVoters, check_entries};
 use crate::inject::admission_review::AdmissionRequest;
 use crate::inject::agent_containers::InjectionConfig;
 use crate::inject::checks::{annotations, config_map, stateful_set};
@@ -43,13 +43,14 @@ pub fn plan_unrequested(request: &AdmissionRequest) -> InjectionPlan {
     InjectionPlan { operations: Vec::new(), warnings }
 }
 
-/// Refuses entries of `topics` that Kafka would, in settings that replace no others.
-pub fn check_new_topics(cluster: &Cluster) -> Result<(), InjectionRefusal> {
-    let messages = Vec::from_iter(topic_refusals(None, cluster).into_iter().map(|refusal| refusal.message));
-    if messages.is_empty() {
-        Ok(())
+/// Refuses entries of `topics` that Kafka would, in settings that replace no others. Returns the warnings.
+pub fn check_new_topics(cluster: &Cluster) -> Result<Vec<String>, InjectionRefusal> {
+    let findings = check_entries(None, cluster, &PodLines::new());
+    let refusals = Vec::from_iter(findings.iter().filter(|one| one.is_refusal()).map(|one| one.message.as_str()));
+    if refusals.is_empty() {
+        Ok(findings.iter().map(Finding::with_reason).collect())
     } else {
-        Err(InjectionRefusal::new(Reason::SettingsInvalid, messages.join(". Also: ")))
+        Err(InjectionRefusal::new(Reason::SettingsInvalid, refusals.join(". Also: ")))
     }
 }
 

@@ -203,7 +203,7 @@ impl ManifestDocument<'_> {
 impl ManifestObject<'_> {
     /// `None` if no pod requests kraftlet. Leaves out the warnings that only ask for the webhook.
     fn check(&self, context: &ManifestContext<'_>, warnings: &mut Vec<String>) -> Result<Option<()>, InjectionRefusal> {
-        self.check_topics(context)?;
+        warnings.extend(self.check_topics(context)?.iter().map(|warning| self.about(warning)));
         let Some(ObjectPlan { mut plan, .. }) = self.plan(context)? else {
             warnings.extend(self.settings_warnings(context, false));
             return Ok(None);
@@ -221,7 +221,7 @@ impl ManifestObject<'_> {
     }
 
     /// For the ConfigMap of the settings, or for a pod whose settings are not in the manifests.
-    fn check_topics(&self, context: &ManifestContext<'_>) -> Result<(), InjectionRefusal> {
+    fn check_topics(&self, context: &ManifestContext<'_>) -> Result<Vec<String>, InjectionRefusal> {
         let cluster = match self.pod() {
             Some((_, pod)) => annotation(pod, CLUSTER_ANNOTATION).and(context.inputs.settings.clone()),
             None if text(self.value, "kind") == Some("ConfigMap") => {
@@ -229,7 +229,7 @@ impl ManifestObject<'_> {
             }
             None => None,
         };
-        let checked = cluster.map_or(Ok(()), |cluster| admission::check_new_topics(&cluster));
+        let checked = cluster.map_or(Ok(Vec::new()), |cluster| admission::check_new_topics(&cluster));
         checked.map_err(|refusal| self.refusal(refusal.reason(), refusal))
     }
 

@@ -38,7 +38,16 @@ const RELEASES: &[((u8, u8), i16, i16)] = &[
     ((4, 4), 31, 33),
 ];
 
+/// The patches from which the tables of configs are generated.
+const PATCHES_OF_TABLES: [((u8, u8), u16); 8] =
+    [((3, 7), 2), ((3, 8), 1), ((3, 9), 2), ((4, 0), 2), ((4, 1), 2), ((4, 2), 1), ((4, 3), 1), ((4, 4), 0)];
+
 impl KafkaVersion {
+    /// Whether the tables have all configs of this version. Even a patch may add some.
+    pub fn has_known_configs(self) -> bool {
+        PATCHES_OF_TABLES.iter().any(|(release, patch)| self.release == *release && self.patch <= Some(*patch))
+    }
+
     /// Whether kraftlet has the layout, the features and the properties of this release.
     pub fn is_known(self) -> bool {
         RELEASES.iter().any(|(release, ..)| self.release <= *release)

@@ -18,6 +18,7 @@ pub mod membership;
 pub mod replacement;
 pub mod outage;
 pub mod recovery;
+pub mod rounds;
 pub mod properties;
 pub mod declarations;
 pub mod access;

@@ -19,6 +19,7 @@ use crate::kafka::{KafkaConnection, NodeConfig};
 use crate::node::peer_tls_client;
 use crate::operations::properties;
 use crate::operations::properties::{PropertyPlan, PropertyPlanner, RetentionRound, RoundOutcome};
+use crate::operations::rounds::Rounds;
 use crate::quorum::BrokerStatus;
 use crate::reload::{KafkaStart, ListenerPurpose, NodeListener, StartNote};
 use crate::{certificates, cluster, health};
@@ -44,6 +45,8 @@ struct ConfigWatch {
     /// `None` if the last iteration could not plan.
     plan: Option<PropertyPlan>,
     obstacles: Vec<String>,
+    /// While a value of the whole cluster waits for other brokers.
+    retry_pause: Option<Duration>,
     published: Vec<HealthCondition>,
 }
 
@@ -76,6 +79,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     let mut settings = context.state.properties.subscribe();
     let mut approvals = context.state.approvals.subscribe();
     let mut watch = ConfigWatch { retention: RetentionRound::start(&context).await, ..ConfigWatch::default() };
+    let mut rounds = Rounds::new(&context, "properties", Reason::PropertyNotApplied);
     loop {
         approvals.mark_unchanged();
         let wanted = settings.borrow_and_update().clone();
@@ -84,11 +88,15 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
             watch.changed_at = Some(Instant::now());
             watch.read_at = None;
             watch.plan = None;
+            rounds.shorten_pauses();
         }
 
         watch.publish_progress(&context, wanted.as_deref());
         if watch.read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL) {
-            watch.observe_and_apply(&context, wanted.as_deref()).await;
+            watch.observe_and_apply(&mut rounds, wanted.as_deref()).await;
+            if watch.plan.is_none() {
+                rounds.withdraw();
+            }
             if let Some((retention, wanted)) = watch.retention.as_mut().zip(wanted.as_deref())
                 && watch.plan.is_none()
             {
@@ -99,7 +107,8 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
 
         let pause = watch.pause_while_settling().unwrap_or_else(|| {
             watch.publish(&context, SystemTime::now());
-            if wanted.is_some() && !is_serving(&context) { START_INTERVAL } else { LOOP_INTERVAL }
+            let interval = if wanted.is_some() && !is_serving(&context) { START_INTERVAL } else { LOOP_INTERVAL };
+            watch.retry_pause.map_or(interval, |pause| pause.min(interval))
         });
         tokio::select! {
             Ok(()) = settings.changed() => {}
@@ -110,9 +119,11 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
 }
 
 impl ConfigWatch {
-    async fn observe_and_apply(&mut self, context: &SidecarContext, wanted: Option<&WantedProperties>) {
+    async fn observe_and_apply(&mut self, rounds: &mut Rounds<'_>, wanted: Option<&WantedProperties>) {
+        let context = rounds.context;
         let had_unapplied = self.plan.take().is_some_and(|plan| plan.has_unapplied());
         self.obstacles.clear();
+        self.retry_pause = None;
         let connection = match self.read(context).await {
             Ok(connection) => connection,
             Err(cause) => {
@@ -133,9 +144,10 @@ impl ConfigWatch {
                 }
                 let permitted = self.permitted(wanted);
                 let plan = self.plan.insert(self.planner.plan(&permitted, &self.configs));
-                let RoundOutcome { has_written, obstacles, awaiting_restart } =
-                    properties::run_round(context, &mut connection, plan).await;
+                let RoundOutcome { has_written, obstacles, awaiting_restart, retry_pause } =
+                    properties::run_round(rounds, &mut connection, plan).await;
                 self.obstacles = obstacles;
+                self.retry_pause = retry_pause;
                 context.state.awaiting_restart.send_replace(awaiting_restart);
 
                 // The read may have come while Kafka was applying a person's value.

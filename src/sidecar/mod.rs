@@ -6,6 +6,7 @@
 //!
 //! This file does I/O.
 
+mod file_watch;
 mod config_loop;
 mod settings_watch;
 mod settings_loop;

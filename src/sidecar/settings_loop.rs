@@ -31,7 +31,7 @@ use crate::quorum::QuorumEvaluation;
 use crate::sidecar::{config_loop, settings_watch};
 use crate::{cluster, kafka, node};
 
-/// The kubelet syncs once a minute. A comparison reads a few small files and takes a millisecond.
+/// For the files that are not watched. A comparison reads a few small files and takes a millisecond.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Pause between two iterations. The loop does not wait for the disk.

@@ -1,4 +1,4 @@
-//! Watches the ConfigMap of the settings, and writes the copy of [`PresentSettings`].
+//! Watches the mounted settings and their ConfigMap, and writes the copy of [`PresentSettings`].
 //!
 //! It has no heartbeat: without the API server or without the permission, the agent uses its mount.
 //!
@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use crate::base::{HasReason, ReportedError, error_chain};
 use crate::kubernetes::{ApiClient, ApiResource, ApiResult, CONFIG_MAP_VARIABLE, SETTINGS_KEY};
 use crate::node::PresentSettings;
+use crate::sidecar::file_watch::FileWatch;
 use crate::state::ConfigMapData;
 
 #[derive(Deserialize)]
@@ -36,10 +37,23 @@ const MAX_PAUSE: Duration = Duration::from_mins(2);
 
 /// Never returns.
 pub(crate) async fn run(settings: PresentSettings, changes: Rc<Notify>) {
+    tokio::join!(watch_mount(&settings, &changes), watch_config_map(&settings, &changes));
+}
+
+async fn watch_mount(settings: &PresentSettings, changes: &Notify) {
+    loop {
+        let mut watch = FileWatch::new(vec![settings.mounted.clone()]);
+        // The file may have changed while nothing watched it.
+        changes.notify_one();
+        watch.wait_for_change().await;
+    }
+}
+
+async fn watch_config_map(settings: &PresentSettings, changes: &Notify) {
     let Ok(name) = std::env::var(CONFIG_MAP_VARIABLE) else { return pending().await };
     let mut pause = FIRST_PAUSE;
     loop {
-        let (result, ()) = tokio::join!(copy_and_watch(&name, &settings, &changes), sleep(FIRST_PAUSE));
+        let (result, ()) = tokio::join!(copy_and_watch(&name, settings, changes), sleep(FIRST_PAUSE));
         let Err(error) = result else {
             pause = FIRST_PAUSE;
             continue;

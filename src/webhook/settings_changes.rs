@@ -98,7 +98,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let namespace = &self.request.namespace;
         let mut warnings = Vec::new();
         let Some(stored) = manifest::settings_text(before) else {
-            return manifest::parse_settings(after).map_or(Ok(()), |new| check_new_topics(&new)).map(|()| warnings);
+            return manifest::parse_settings(after).map_or(Ok(warnings), |new| check_new_topics(&new));
         };
         let parsed = cluster::parse_settings(SETTINGS_KEY, stored.as_bytes()).ok();
         let Some(cluster) = parsed.or_else(|| cluster::parse_known_settings(stored.as_bytes())) else {

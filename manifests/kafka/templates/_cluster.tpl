@@ -10,6 +10,7 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- end }}
   {{- $settings := deepCopy .Values.settings }}
   {{- $_ := set $settings "listeners" (include "kraftlet.kafka.listeners" . | fromJsonArray) }}
+  {{- include "kraftlet.kafka.checkTopicConfigs" $settings }}
   {{- include "kraftlet.kafka.removeNulls" $settings }}
   {{- $settings = merge $settings (fromYaml "{certificates: {node: {}}, quorum: {type: dynamic}}") }}
   {{- if hasKey $settings "clients" }}{{ $_ := set $settings.clients "allow" ($settings.clients.allow | default list) }}{{ end }}
@@ -35,6 +36,17 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- $_ := set $settings "bootstrapService" (print $name "-bootstrap") }}
   {{- $_ := set $settings "pools" $pools }}
   {{- toJson $settings }}
+{{- end }}
+
+{{- /* In braces, a comma ends a value. Without the empty key that this leaves, "compact,delete" would be "compact". */ -}}
+{{- define "kraftlet.kafka.checkTopicConfigs" }}
+  {{- range $topic := .topics }}
+    {{- range $key, $value := .config }}
+      {{- if kindIs "invalid" $value }}
+        {{- fail (printf "the config of topic %s has the key %s without a value. If it belongs to the value before it, quote that value, as in \"compact,delete\"" $topic.name $key) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{- /* Removes the keys without a value from the settings, as they remain when the last entry of a list or map is deleted. An empty

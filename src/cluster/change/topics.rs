@@ -2,23 +2,47 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::reporting::quoted;
+use crate::base::reporting::{pluralize, quoted};
 use crate::base::{Finding, Reason};
 use crate::cluster::approvals::{Approvals, HeldChange};
 use crate::cluster::change::records::pool_retention;
 use crate::cluster::change::update::{SettingsUpdate, needs_care, without_effect};
+use crate::cluster::dead_lines::PodLines;
 use crate::cluster::declared_topics::DeclaredTopic;
 use crate::cluster::model::Cluster;
 use crate::cluster::topic_retention::{TopicChange, describe_topic_change};
+use crate::cluster::topic_warnings::TopicDefaults;
 
-/// All refusals are in one message.
-const MAX_REFUSALS: usize = 5;
+/// All refusals are in one message, and the API server passes on few warnings.
+const MAX_FINDINGS: usize = 5;
 
 /// With its text and its reason, such an approval fits into the 250 bytes of a warning.
 const MAX_ENTRY_BYTES: usize = 200;
 
-/// The entries of `now` that Kafka would refuse, or that have a retention in seconds, apart from those that are `before` too.
-pub fn topic_refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
+/// The refusals and warnings for the entries of `now`, apart from those that are `before` too.
+pub fn check_entries(before: Option<&Cluster>, now: &Cluster, variables: &PodLines) -> Vec<Finding> {
+    let defaults = TopicDefaults::new(now, variables);
+    let mut warnings = Vec::new();
+    for (old, new) in changed_entries(before, now).filter(|(_, new)| new.defect.is_none()) {
+        let known = old.map_or_default(|old| defaults.warnings(&old.settings));
+        let added = defaults.warnings(&new.settings).into_iter().filter(|warning| !known.contains(warning));
+        warnings.extend(added.map(|warning| needs_care(&format!("topics: {}: {warning}", new.settings.name))));
+    }
+    [first_findings(refusals(before, now)), first_findings(warnings)].concat()
+}
+
+/// Counts the others.
+fn first_findings(mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.dedup();
+    let others = findings.split_off(findings.len().min(MAX_FINDINGS));
+    let message =
+        format!("topics: {} will be shown after these are corrected", pluralize(others.len(), "further problem"));
+    findings.extend(others.into_iter().next().map(|first| Finding { message, ..first }));
+    findings
+}
+
+/// For the entries that Kafka would refuse, or that have a retention in seconds.
+fn refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     let brokers: usize = now.pools.iter().filter(|pool| pool.roles.is_broker()).map(|pool| pool.ordinals().len()).sum();
     let refusal = |(old, new): (Option<&DeclaredTopic>, &DeclaredTopic)| {
         let replicas = new.settings.replication_factor.and_then(|count| usize::try_from(count).ok());
@@ -30,9 +54,7 @@ pub fn topic_refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
         let defect = new.defect.clone().or(too_many).or(in_seconds)?;
         Some(Finding::refusal(Reason::SettingsInvalid, format!("topics: {}: {defect}", quoted(&new.settings.name))))
     };
-    let mut refusals = Vec::from_iter(changed_entries(before, now).filter_map(refusal).take(MAX_REFUSALS));
-    refusals.dedup();
-    refusals
+    changed_entries(before, now).filter_map(refusal).collect()
 }
 
 pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
@@ -60,13 +82,15 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
             deletions.extend(with_approval(update, Reason::ChangeNeedsCare, &problem, &held));
         }
 
-        let has_fewer = new.partitions.zip(old.partitions).is_some_and(|(new, old)| new < old);
-        if has_fewer || new.replication_factor.zip(old.replication_factor).is_some_and(|(new, old)| new != old) {
-            let message = "an existing topic keeps its partitions and replicas; kubectl kraftlet doctor shows the way";
-            ineffective.push(without_effect(&format!("topics: {}: {message}", new.name)));
+        if new.partitions.zip(old.partitions).is_some_and(|(new, old)| new < old) {
+            ineffective.push(without_effect(&format!("topics: {}: an existing topic keeps its partitions", new.name)));
+        }
+        if new.replication_factor.zip(old.replication_factor).is_some_and(|(new, old)| new != old) {
+            let advice = "an existing topic keeps its replicas until you run kubectl kraftlet rebalance --topic";
+            ineffective.push(without_effect(&format!("topics: {name}: {advice} {name}", name = new.name)));
         }
     }
-    [topic_refusals(Some(before), now), deletions, ineffective].concat()
+    [deletions, check_entries(Some(before), now, update.variables), ineffective].concat()
 }
 
 /// The approval is a warning of its own, because the API server cuts long ones.

@@ -151,7 +151,7 @@ fn decode_record(mut reader: WireReader<'_>) -> Result<Option<MetadataChange>, R
             change.brokers = reader.compact_array(WireReader::i32)?;
             Some(MetadataChange::Partition(change))
         }
-        (PARTITION_CHANGE, 0..=2) => Some(MetadataChange::Partition(decode_partition_change(reader)?)),
+        (PARTITION_CHANGE, 0..=3) => Some(MetadataChange::Partition(decode_partition_change(reader)?)),
         (REMOVE_TOPIC, 0) => Some(MetadataChange::TopicRemoved(reader.uuid()?)),
         (CONFIG, 0) => match (reader.i8()?, reader.compact_string()?, reader.compact_string()?) {
             (TOPIC_RESOURCE, topic, _key) => Some(MetadataChange::TopicConfig(topic.to_owned())),

@@ -6,6 +6,7 @@
 //! One request writes a value together with its record.
 
 mod topic_record;
+mod seen_topics;
 mod topic_plan;
 mod topic_advice;
 mod user_record;
@@ -20,7 +21,7 @@ pub(crate) use agent::topic_loop::run as run_topic_loop;
 pub(crate) use agent::user_loop::run as run_user_loop;
 pub use lost_logins::{PERMANENT_USER, plan_repair, with_stale_logins};
 pub use mounted_users::MountedUsers;
-pub(crate) use progress::declarations_progress;
+pub(crate) use progress::{declarations_progress, handled_topics};
 pub use topic_plan::{ObservedTopic, TopicDifference, TopicPlan, plan_topic};
 pub use user_plan::{LoginChange, UserDifference, UserPlan, UserPlanner};
 pub use user_record::{OWN_ITERATIONS, RecordKey, STALE_ITERATIONS};

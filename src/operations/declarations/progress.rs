@@ -20,6 +20,12 @@ pub(crate) fn declarations_progress(stored: &Cluster, snapshots: &[&Snapshot]) -
     (!lines.is_empty()).then_some(lines)
 }
 
+/// The revision of the topics, if this agent has tried to create them.
+pub(crate) fn handled_topics(snapshot: &Snapshot) -> Option<Fingerprint> {
+    let report = snapshot.declarations.get(TOPICS)?;
+    report.applied.and(report.revision)
+}
+
 /// Only the agents know the revision of the users.
 fn line(subject: &str, revision: Option<Fingerprint>, snapshots: &[&Snapshot]) -> String {
     let reports = snapshots.iter().filter_map(|snapshot| snapshot.declarations.get(subject));

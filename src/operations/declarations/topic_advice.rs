@@ -2,9 +2,8 @@
 
 use crate::base::reporting::named;
 use crate::cluster::{Approvals, ConfigTool};
+use crate::kafka::MIN_INSYNC_REPLICAS;
 use crate::operations::declarations::topic_plan::{ObservedTopic, TopicDifference};
-
-const MOVE_REPLICAS: &str = "docs/how-to/topics-and-companions.md#raise-the-replication-factor";
 
 pub(super) fn describe(
     topic: &str,
@@ -18,9 +17,20 @@ pub(super) fn describe(
         TopicDifference::MorePartitions { found, declared } => format!(
             "it has {found} partitions, and Kafka removes none. Declare {found}, or copy the records to a new topic with {declared}"
         ),
-        TopicDifference::OtherReplicas { found, declared } => format!(
-            "its replication factor is {found}, not {declared}. Declare {found}, or move its replicas: {MOVE_REPLICAS}"
-        ),
+        TopicDifference::OtherReplicas { found, declared } => {
+            let confirmation =
+                if usize::try_from(*declared).is_ok_and(|count| count < *found) { " --confirm" } else { "" };
+            format!(
+                "its replication factor is {found}, not {declared}. Declare {found}, or run kubectl kraftlet rebalance \
+                 --topic {topic}{confirmation}"
+            )
+        }
+        TopicDifference::AwaitsReplicas(value) => {
+            let command = tool.alter_topic(topic, MIN_INSYNC_REPLICAS, value.as_deref());
+            format!(
+                "{MIN_INSYNC_REPLICAS} changes when all replicas are in sync. Wait, or run in Kafka's container: {command}"
+            )
+        }
         TopicDifference::OtherValue { key, found, declared } => {
             let found = found.as_deref().unwrap_or("the brokers' default");
             let command = tool.alter_topic(topic, key, Some(declared));

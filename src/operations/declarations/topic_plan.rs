@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{
     Approvals, HeldChange, Retention, TopicChange, TopicSettings, describe_topic_change, is_same_value,
 };
-use crate::kafka::{ConfigValues, TopicPartitionInfo};
+use crate::kafka::{ConfigValues, MIN_INSYNC_REPLICAS, TopicPartitionInfo};
 use crate::operations::declarations::topic_record::{APPROVAL_PREFIX, HELD_PREFIX};
 
 #[derive(Debug, Clone, Default)]
@@ -25,6 +25,8 @@ pub struct ObservedTopic {
     pub record: ConfigValues,
     /// Whether all leaders have reported that no record was ever written.
     pub is_empty: bool,
+    /// Whether a client has just created it in place of a deleted one with the same entry. Nothing is held back then.
+    pub is_recreated: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,6 +63,8 @@ pub enum TopicDifference {
     },
     /// The topic is compacted, and may have records.
     MovedKeys(HeldChange),
+    /// With the new `min.insync.replicas`, which waits for replicas that are not in sync; `None` for the default.
+    AwaitsReplicas(Option<String>),
 }
 
 struct TopicPlanner<'a> {
@@ -85,6 +89,7 @@ pub fn plan_topic(
     let plan = TopicPlan { record, ..TopicPlan::default() };
     let mut planner = TopicPlanner { declared, found, defaults, approvals, plan };
     planner.plan_configs();
+    planner.hold_min_isr();
     planner.plan_partitions();
     planner.check_replicas();
     planner.plan
@@ -146,7 +151,20 @@ impl TopicPlanner<'_> {
         self.plan.writes = writes;
     }
 
+    /// A higher value could end writes, and each change clears the eligible leader replicas (KIP-966).
+    fn hold_min_isr(&mut self) {
+        if self.found.partitions.iter().any(|partition| partition.isr.len() < partition.replicas.len())
+            && let Some(value) = self.plan.writes.remove(MIN_INSYNC_REPLICAS)
+        {
+            self.keep_record_of(MIN_INSYNC_REPLICAS);
+            self.plan.differences.push(TopicDifference::AwaitsReplicas(value));
+        }
+    }
+
     fn cut(&self, writes: &TopicWrites) -> Option<HeldChange> {
+        if self.found.is_recreated {
+            return None;
+        }
         let to = self.found.values_after(writes);
         TopicChange { topic: &self.declared.name, from: &self.found.values, to: &to, defaults: self.defaults }.held()
     }
@@ -182,8 +200,9 @@ impl TopicPlanner<'_> {
         let to = self.found.values_after(&self.plan.writes);
         let change =
             TopicChange { topic: &self.declared.name, from: &self.found.values, to: &to, defaults: self.defaults };
+        let has_keys_to_keep = !self.found.is_empty && !self.found.is_recreated;
         match change.held_partitions(found, declared) {
-            Some(held) if !self.found.is_empty && self.approvals.of(&held, |_| false).is_empty() => {
+            Some(held) if has_keys_to_keep && self.approvals.of(&held, |_| false).is_empty() => {
                 self.plan.differences.push(TopicDifference::MovedKeys(held));
             }
             Some(_) | None => self.plan.partitions = Some(declared),

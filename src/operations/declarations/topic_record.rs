@@ -1,7 +1,7 @@
 //! The record of a topic: its id, and for each key the last declared value that an agent has handled.
 //!
 //! A topic takes no config that Kafka does not define. So the record is a subscription to client metrics (KIP-714) that
-//! matches no client. Its one "metric" is `id=<topic id>&<key>=<value>&…`. Records are never deleted. A used
+//! matches no client. Its one "metric" is `id=<topic id>&<key>=<value>&…`. A used
 //! approval is the key `approval.<id>` with its expiry date. `left.<key>` marks a value that is held back: without it, an agent of
 //! 0.10.0 would apply that value after a rollback.
 
@@ -9,6 +9,8 @@ use crate::kafka::{ConfigResource, ConfigUpdate, ConfigValues, Uuid};
 
 /// The config of the subscription that has the record.
 pub(super) const RECORD_KEY: &str = "metrics";
+
+const MATCH_KEY: &str = "match";
 
 /// It has the version of the format.
 const NAME_PREFIX: &str = "kraftlet-v1-";
@@ -22,6 +24,11 @@ pub(super) fn record_name(topic: &str) -> String {
     format!("{NAME_PREFIX}{topic}")
 }
 
+/// `None` for a subscription that is no record.
+pub(super) fn recorded_topic(name: &str) -> Option<&str> {
+    name.strip_prefix(NAME_PREFIX)
+}
+
 /// Empty if the record is about an earlier topic with the same name.
 pub(super) fn parse_record(subscription: &ConfigValues, topic_id: Uuid) -> ConfigValues {
     let text = subscription.get(RECORD_KEY).map(String::as_bytes).unwrap_or_default();
@@ -33,8 +40,13 @@ pub(super) fn parse_record(subscription: &ConfigValues, topic_id: Uuid) -> Confi
 pub(super) fn record_update<'a>(name: &'a str, topic_id: Uuid, values: &ConfigValues) -> ConfigUpdate<'a> {
     let mut text = form_urlencoded::Serializer::new(String::new());
     text.append_pair(ID, &topic_id.to_string()).extend_pairs(values);
-    let values = vec![(RECORD_KEY, Some(text.finish())), ("match", Some("client_id=kraftlet-no-client".to_owned()))];
+    let values = vec![(RECORD_KEY, Some(text.finish())), (MATCH_KEY, Some("client_id=kraftlet-no-client".to_owned()))];
     ConfigUpdate { resource: ConfigResource::ClientMetrics(name), values }
+}
+
+/// Kafka deletes a subscription with its last config.
+pub(super) fn record_deletion(name: &str) -> ConfigUpdate<'_> {
+    ConfigUpdate { resource: ConfigResource::ClientMetrics(name), values: vec![(RECORD_KEY, None), (MATCH_KEY, None)] }
 }
 
 #[cfg(test)]

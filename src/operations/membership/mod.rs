@@ -1,5 +1,6 @@
 //! The members of a cluster follow the settings: which changes make the voters of a dynamic quorum match them, and how
-//! brokers and controllers are removed, and how a new broker gets its share of the replicas.
+//! brokers and controllers are removed, and how a new broker gets its share of the replicas, and a topic its
+//! replication factor.
 
 mod voter_change;
 mod removed_controllers;
@@ -8,6 +9,7 @@ mod portion;
 mod broker_removal;
 mod drain_progress;
 mod rebalance;
+mod replication_factor;
 mod preferred_leaders;
 mod throttled_replicas;
 mod broker_task;

@@ -3,6 +3,9 @@
 //! A partition has an additional replica until its move ends, and a started move is not cancelled. So only a few large
 //! ones are moved at a time. With as few small ones, the pauses between two plans would limit the speed.
 
+use crate::kafka::{NodeId, ReplicaAssignment};
+use crate::operations::membership::disk_space::DiskSpace;
+
 /// The moves in progress, and those that start now.
 #[derive(Debug, Default)]
 pub(crate) struct MovePortion {
@@ -26,6 +29,28 @@ impl MovePortion {
     pub(crate) fn is_full(&self) -> bool {
         self.moves >= if self.bytes < MAX_BYTES { MAX_MOVES } else { MIN_MOVES }
     }
+}
+
+/// The first of the moves to `broker` that fit on its disks. The error is a message.
+pub(super) fn fitting_moves(
+    mut moves: Vec<ReplicaAssignment>,
+    broker: NodeId,
+    mut space: DiskSpace,
+) -> Result<Vec<ReplicaAssignment>, String> {
+    let Some(first) = moves.first() else { return Ok(Vec::new()) };
+    let shortage = space.describe_shortage(&first.topic, first.partition);
+    let mut portion = MovePortion::default();
+    // After a failure, the size of a partition may be unknown.
+    moves.retain(|one| {
+        let bytes = space.size_of(&one.topic, one.partition);
+        let fits = !portion.is_full() && space.failure.is_none() && space.fits(broker, bytes);
+        if fits {
+            space.reserve(broker, bytes);
+            portion.add(bytes);
+        }
+        fits
+    });
+    if moves.is_empty() { Err(shortage) } else { Ok(moves) }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::kafka::{ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicDescription, TopicPartitionInfo};
 use crate::operations::membership::disk_space::DiskSpace;
-use crate::operations::membership::portion::{MAX_MOVES, MovePortion};
+use crate::operations::membership::portion::{MAX_MOVES, fitting_moves};
 
 /// Reads all topics twice: first with [`Self::count_topic`], then with [`Self::plan_topic`].
 pub(super) struct RebalancePlanner {
@@ -121,21 +121,8 @@ impl RebalancePlanner {
     }
 
     /// The first moves that fit on the broker's disks. The error is a message.
-    pub(super) fn next_moves(mut self, mut space: DiskSpace) -> Result<Vec<ReplicaAssignment>, String> {
-        let Some(first) = self.moves.first() else { return Ok(Vec::new()) };
-        let shortage = space.describe_shortage(&first.topic, first.partition);
-        let mut portion = MovePortion::default();
-        // After a failure, the size of a partition may be unknown.
-        self.moves.retain(|one| {
-            let bytes = space.size_of(&one.topic, one.partition);
-            let fits = !portion.is_full() && space.failure.is_none() && space.fits(self.broker, bytes);
-            if fits {
-                space.reserve(self.broker, bytes);
-                portion.add(bytes);
-            }
-            fits
-        });
-        if self.moves.is_empty() { Err(shortage) } else { Ok(self.moves) }
+    pub(super) fn next_moves(self, space: DiskSpace) -> Result<Vec<ReplicaAssignment>, String> {
+        fitting_moves(self.moves, self.broker, space)
     }
 }
 

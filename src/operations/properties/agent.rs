@@ -14,9 +14,10 @@ use crate::kafka::{
     ConfigResource, ConfigSource, ConfigUpdate, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId,
 };
 use crate::operations::properties::approval_notes::NoteWrites;
-use crate::operations::properties::cluster_vote::{BrokerReport, CLUSTER_WRITERS, ClusterVote, vote};
+use crate::operations::properties::cluster_vote::{BrokerReport, vote};
 use crate::operations::properties::note::{NOTE_VALUE, PLACEHOLDER};
 use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
+use crate::operations::rounds::{ClusterVote, RoundEnd, RoundReport, Rounds};
 use crate::quorum::StopDecision;
 
 #[derive(Debug, Default)]
@@ -26,6 +27,8 @@ pub(crate) struct RoundOutcome {
     pub obstacles: Vec<String>,
     /// The keys that a restart of the pod would change.
     pub awaiting_restart: Vec<&'static str>,
+    /// Until a value of the cluster that waits is tried again.
+    pub retry_pause: Option<Duration>,
 }
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,16 +39,15 @@ const MAX_CAUSE_CHARS: usize = 220;
 const RESTART: &str = "run kubectl kraftlet restart --only-pending";
 
 /// `own` is the connection on which the node was observed.
-pub(crate) async fn run_round(
-    context: &SidecarContext,
-    own: &mut KafkaConnection,
-    plan: &PropertyPlan,
-) -> RoundOutcome {
+pub(crate) async fn run_round(rounds: &mut Rounds<'_>, own: &mut KafkaConnection, plan: &PropertyPlan) -> RoundOutcome {
+    let context = rounds.context;
     let node_id = context.channels.node_id;
-    let mut outcome = RoundOutcome::default();
 
-    let approved = approved_changes(context, &plan.cluster, &mut outcome.obstacles).await;
-    outcome.write(context, own, ConfigResource::Cluster, &approved).await;
+    let of_cluster = write_for_cluster(rounds, own, &plan.cluster).await;
+    let has_written = of_cluster.as_ref().is_ok_and(|report| report.has_written);
+    let is_waiting = of_cluster.as_ref().is_ok_and(|report| report.may_succeed_later);
+    let pause = rounds.finish(of_cluster);
+    let mut outcome = RoundOutcome { has_written, retry_pause: is_waiting.then_some(pause), ..RoundOutcome::default() };
 
     let mut of_node = plan.node.clone();
     if let Some(obstacle) = min_isr_obstacle(context, plan).await {
@@ -175,37 +177,42 @@ async fn connect_to_leader(context: &SidecarContext) -> Result<KafkaConnection, 
     KafkaConnection::open(&leader, Instant::now() + REQUEST_TIMEOUT).await.map_err(|error| error_chain(&error))
 }
 
-async fn approved_changes(
-    context: &SidecarContext,
+async fn write_for_cluster(
+    rounds: &Rounds<'_>,
+    connection: &mut KafkaConnection,
     planned: &[ClusterChange],
-    obstacles: &mut Vec<String>,
-) -> Vec<KeyChange> {
-    let own_id = context.channels.node_id;
-    let brokers = context.controllers().node_config.brokers.clone();
-    if planned.is_empty() || !brokers.iter().take(CLUSTER_WRITERS).any(|id| *id == own_id) {
-        return Vec::new();
+) -> Result<RoundReport, RoundEnd> {
+    if planned.is_empty() {
+        return Err(RoundEnd::NotWriter);
     }
-
-    let own = broker_report(own_id, Some(&context.publisher.latest()));
-    let mut reports = peer_snapshots(context, &brokers, broker_report).await;
-    reports.push(own.clone());
+    let reports = rounds.poll(broker_report, |broker| broker.is_serving && broker.properties.is_some()).await?;
+    let own = reports.first().ok_or(RoundEnd::NotWriter)?;
 
     let mut approved = Vec::new();
+    let mut waits = Vec::new();
     for planned in planned {
-        match vote(&own, &reports, planned) {
+        match vote(own, &reports, planned) {
             ClusterVote::Write => approved.push(planned.change.clone()),
             ClusterVote::Wait(cause) if planned.kind == ClusterChangeKind::NewValue => {
                 let KeyChange { key, writes } = &planned.change;
                 let value = writes.get(*key).and_then(Option::as_deref).unwrap_or_default();
-                let command = config_tool(context).set(own_id, ConfigSource::Cluster, key, value);
-                obstacles.push(format!(
+                let command = config_tool(rounds.context).set(own.node_id, ConfigSource::Cluster, key, value);
+                waits.push(format!(
                     "{key} of the cluster is not changed yet: {cause}. Wait, or run in Kafka's container: {command}"
                 ));
             }
             ClusterVote::Wait(_) | ClusterVote::LeaveToPeer => {}
         }
     }
-    approved
+
+    let mut outcome = RoundOutcome::default();
+    outcome.write(rounds.context, connection, ConfigResource::Cluster, &approved).await;
+    Ok(RoundReport {
+        has_written: outcome.has_written,
+        may_succeed_later: !waits.is_empty(),
+        differences: [waits, outcome.obstacles].concat(),
+        ..RoundReport::default()
+    })
 }
 
 /// Without eligible leader replicas, each broker has its own value. A higher one could end writes while a broker is away.

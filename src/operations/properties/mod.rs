@@ -19,8 +19,7 @@ mod agent;
 mod retention_round;
 
 pub(crate) use agent::{RoundOutcome, run_round};
-pub(crate) use cluster_vote::{Ballot, CLUSTER_WRITERS, majority_vote};
-pub use cluster_vote::{BrokerReport, ClusterVote, vote};
+pub use cluster_vote::{BrokerReport, vote};
 pub use peer_retention::{BrokerDisk, PeerRetention, first_retention, retention_in_use, retention_of_agents};
 pub(crate) use plan::remove_own_values;
 pub use plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan, PropertyPlanner};

@@ -1,6 +1,5 @@
 //! Renews the certificates, has Kafka reload them, and watches the TLS channels.
 
-pub(super) mod file_watch;
 pub(super) mod renewal_executor;
 pub(super) mod reload;
 pub(super) mod publish_renewal;

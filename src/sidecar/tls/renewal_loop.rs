@@ -18,7 +18,7 @@ use crate::certificates::{
     CertificateBundle, LeafIssuance, NodeJitter, RenewalAction, RenewalEvent, RenewalPolicy, RenewalState, RenewalTask,
     RollbackSupport, TaskResult,
 };
-use crate::sidecar::tls::file_watch::FileWatch;
+use crate::sidecar::file_watch::FileWatch;
 use crate::sidecar::tls::open_orders::OpenOrders;
 use crate::sidecar::tls::peer_ca_watch::PeerCaWatch;
 use crate::sidecar::tls::publish_renewal;

@@ -4,4 +4,5 @@ pub(super) mod engine_files;
 pub(super) mod revoker;
 pub(super) mod access_loop;
 mod closing;
+mod topic_wait;
 pub(super) mod rights_loop;

@@ -16,8 +16,8 @@ use crate::base::{Reason, error_chain};
 use crate::cluster::ClientRights;
 use crate::health::RightsSnapshot;
 use crate::kafka::{Acl, AclPermission, ConnectionError, KafkaConnection};
-use crate::operations::access::agent::closing;
 use crate::operations::access::agent::closing::DefaultAccess;
+use crate::operations::access::agent::{closing, topic_wait};
 use crate::operations::access::closed_resources::ClosedResources;
 use crate::operations::access::right_acls::{RecordKind, record_acl, record_principal};
 use crate::operations::access::rights_plan::{RightRecord, RightsObservation, RightsPlan, name_entries};
@@ -29,6 +29,8 @@ enum RoundResult {
     Denied(String),
     /// The next round verifies the change.
     Written,
+    /// Only `Create` ACLs are missing, until their declared topics exist.
+    AwaitsTopics,
     /// With what is missing, and why.
     Pending(String),
     Unknown(String),
@@ -114,12 +116,16 @@ async fn run_round(context: &SidecarContext, rights: &ClientRights, revision: Fi
         Err(cause) => return RoundResult::Unknown(format!("the ACLs cannot be read: {cause}")),
     };
 
-    let plan = observation.plan();
+    let mut plan = observation.plan();
     let taken_over = name_entries(&plan.taking_over).map(BoundedText::new);
     update_snapshot(context, |rights| rights.taken_over = taken_over);
 
-    let mut result = change(context, &mut connection, &plan, revision).await;
-    if matches!(result, RoundResult::InForce | RoundResult::Denied(_)) {
+    let mut result = if topic_wait::must_wait(context, &mut connection, &mut plan).await {
+        RoundResult::AwaitsTopics
+    } else {
+        change(context, &mut connection, &plan, revision).await
+    };
+    if matches!(result, RoundResult::InForce | RoundResult::Denied(_) | RoundResult::AwaitsTopics) {
         match closing::review(context, &mut connection, &closed).await {
             Ok(messages) => publish_closed(context, &messages),
             Err(error) => result = RoundResult::Pending(format!("cannot open a resource: {}", error_chain(&error))),
@@ -233,6 +239,11 @@ fn report(context: &SidecarContext, result: RoundResult, has_had_rights: bool) -
     let (condition, pause) = match result {
         RoundResult::InForce => (None, Some(CHECK_INTERVAL)),
         RoundResult::Written => (None, None),
+        RoundResult::AwaitsTopics => {
+            let cause = "the permission to create a declared topic is granted after the agents have created it. The line \
+                         for topics in kubectl kraftlet status says what they wait for";
+            (Some(HealthCondition::without_deadline(reason, cause, SystemTime::now())), None)
+        }
         // A person may have locked out a client on purpose.
         RoundResult::Denied(entries) => {
             let cause = format!("an ACL with DENY defeats a right of {entries}; remove the right, or that ACL");

@@ -11,9 +11,9 @@ use crate::base::{NamedEnum, ReportedError, error_chain};
 use crate::kafka::{
     KafkaConnection, METADATA_PARTITION, ScramCredential, ScramLogin, ScramLogins, ScramMechanism, ScramUpsertion,
 };
-use crate::operations::declarations::agent::rounds::RoundEnd;
 use crate::operations::declarations::user_plan::LoginChange;
 use crate::operations::declarations::user_record::{OWN_ITERATIONS, PREFIX, STALE_ITERATIONS};
+use crate::operations::rounds::RoundEnd;
 use crate::storage;
 
 /// Each takes some milliseconds of CPU time. The next round continues.

@@ -14,9 +14,9 @@ use crate::health::Snapshot;
 use crate::kafka::{Endpoint, KafkaConnection, NodeId, ScramLogins};
 use crate::node::peer_tls_client;
 use crate::operations::declarations::agent::login_store::{read_credentials, set_random};
-use crate::operations::declarations::agent::rounds::{CHECK_INTERVAL, RoundEnd, open};
 use crate::operations::declarations::lost_logins::{missing_permanent_logins, plan_repair};
 use crate::operations::declarations::user_advice::describe_lost;
+use crate::operations::rounds::{CHECK_INTERVAL, RoundEnd, open};
 use crate::quorum::ControllerStatus;
 use crate::reload::ListenerPurpose;
 

@@ -2,33 +2,28 @@
 //!
 //! This file does I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, read_broker_configs};
-use crate::base::reporting::{named, pluralize};
-use crate::cluster::{Approvals, DeclaredTopics, Retention, TOPIC_RETENTION_KEYS, TopicSettings};
-use crate::kafka::{
-    ConfigResource, ConfigUpdate, ConnectionError, ErrorCode, KafkaConnection, NewTopic, OFFSETS_PER_REQUEST,
-    Rejections, ResponseError, TOPICS_PER_CHANGE, TopicReference, Uuid,
-};
-use crate::operations::declarations::agent::rounds::{RoundEnd, RoundReport, Rounds, open};
+use crate::agent::SidecarContext;
+use crate::base::{Reason, error_chain};
+use crate::cluster::DeclaredTopics;
+use crate::kafka::KafkaConnection;
+use crate::operations::declarations::agent::first_placement::{FirstPlacement, POLL_INTERVAL};
+use crate::operations::declarations::agent::topic_round::TopicRound;
+use crate::operations::declarations::agent::topic_survey::TopicSurvey;
 use crate::operations::declarations::progress::TOPICS;
-use crate::operations::declarations::topic_advice;
-use crate::operations::declarations::topic_plan::{ObservedTopic, TopicDifference, TopicPlan, plan_topic};
-use crate::operations::declarations::topic_record::{RECORD_KEY, parse_record, record_name, record_update};
-use crate::operations::properties::retention_in_use;
+use crate::operations::declarations::seen_topics::SeenTopics;
+use crate::operations::rounds::{RoundEnd, RoundReport, Rounds};
 
-struct ExistingTopic<'a> {
-    declared: &'a TopicSettings,
-    id: Uuid,
-    record_name: String,
-    found: ObservedTopic,
-    plan: TopicPlan,
+struct TopicLoop<'a> {
+    rounds: Rounds<'a>,
+    placement: FirstPlacement,
+    survey: TopicSurvey,
+    seen: SeenTopics,
 }
 
 /// The rounds continue for this long, so that this agent contradicts those that still have the entries.
@@ -36,14 +31,20 @@ const TIME_AFTER_LAST_ENTRY: Duration = Duration::from_mins(4);
 
 /// Never returns.
 pub(crate) async fn run(context: Rc<SidecarContext>) {
-    if !context.channels.roles.is_broker() {
+    if !context.channels.roles.is_broker() || context.is_attached() {
         return pending().await;
     }
     let mut settings = context.state.topics.subscribe();
     let mut approvals = context.state.approvals.subscribe();
-    let mut rounds = Rounds::new(&context, TOPICS);
+    let mut state = TopicLoop {
+        rounds: Rounds::new(&context, TOPICS, Reason::DeclarationNotApplied),
+        placement: FirstPlacement::default(),
+        survey: TopicSurvey::default(),
+        seen: SeenTopics::default(),
+    };
     let mut needed_until = Instant::now();
     loop {
+        state.placement.observe(&state.rounds).await;
         approvals.mark_unchanged();
         let topics = settings.borrow_and_update().clone();
         if topics.as_ref().is_some_and(|topics| !topics.entries.is_empty()) {
@@ -52,13 +53,15 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
         let pause = if let Some(topics) = topics
             && Instant::now() < needed_until
         {
-            rounds.announce(Some(topics.revision), topics.entries.len());
-            let result = run_round(&rounds, &topics).await;
-            rounds.finish(result)
+            state.rounds.announce(Some(topics.revision), topics.entries.len());
+            let result = state.run_round(&topics).await;
+            state.rounds.finish(result)
         } else {
-            rounds.withdraw();
+            state.rounds.withdraw();
             Duration::MAX
         };
+
+        let pause = if state.placement.has_ended() { pause } else { pause.min(POLL_INTERVAL) };
         tokio::select! {
             Ok(()) = settings.changed() => {}
             Ok(()) = approvals.changed() => {}
@@ -67,245 +70,35 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     }
 }
 
-async fn run_round(rounds: &Rounds<'_>, topics: &DeclaredTopics) -> Result<RoundReport, RoundEnd> {
-    if !rounds.context.publisher.latest().is_serving_broker() {
-        return Err(RoundEnd::NotReady);
-    }
-    rounds.vote().await?;
-    let mut connection = rounds.connect().await?;
-    let result = apply(rounds.context, &mut connection, topics).await;
-    connection.close().await;
-    Ok(result?)
-}
-
-async fn apply(
-    context: &SidecarContext,
-    connection: &mut KafkaConnection,
-    topics: &DeclaredTopics,
-) -> Result<RoundReport, ConnectionError> {
-    let valid =
-        Vec::from_iter(topics.entries.iter().filter(|entry| entry.defect.is_none()).map(|entry| &entry.settings));
-    let (mut existing, mut missing) = observe(connection, &valid).await?;
-    let in_seconds = Vec::from_iter(missing.extract_if(.., |entry| entry.retention_in_seconds().is_some()));
-    let missing = Vec::from_iter(missing.into_iter().map(new_topic));
-
-    let entries = context.state.approvals.borrow().clone();
-    let approvals = Approvals { entries: &entries, now: SystemTime::now() };
-    let are_defaults_known = plan(context, &mut existing, approvals).await;
-
-    let mut report = RoundReport::default();
-    let mut rejections = Rejections::new();
-    let mut add = |what: &str, names: Vec<&str>, rejected: Rejections| {
-        let changed = Vec::from_iter(names.into_iter().filter(|name| !rejected.contains_key(*name)));
-        if !changed.is_empty() {
-            report.changes.push(format!("{what} {}", named(&pluralize(changed.len(), "topic"), changed.join(", "))));
+impl TopicLoop<'_> {
+    async fn run_round(&mut self, topics: &DeclaredTopics) -> Result<RoundReport, RoundEnd> {
+        if !self.rounds.context.publisher.latest().is_serving_broker() {
+            return Err(RoundEnd::NotReady);
         }
-        rejections.extend(rejected);
-    };
-
-    // A broker that lags behind the controller does not list a new topic yet.
-    let mut rejected = connection.create_topics(&missing).await?;
-    let unlisted = Rejections::from_iter(rejected.extract_if(.., |_, error| {
-        matches!(error, ResponseError::Rejected { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. })
-    }));
-    let created = missing.iter().map(|topic| topic.name).filter(|name| !unlisted.contains_key(*name));
-    add("created", created.collect(), rejected);
-
-    let totals = Vec::from_iter(existing.iter().filter_map(|topic| Some((topic.name(), topic.plan.partitions?))));
-    let enlarged = connection.add_partitions(&totals).await?;
-    add("added partitions to", totals.iter().map(|(name, _)| *name).collect(), enlarged);
-
-    let outdated = Vec::from_iter(existing.iter().filter(|topic| topic.needs_write()));
-    let configured = write_configs(connection, &outdated).await?;
-    let has_values = outdated.iter().filter(|topic| !topic.plan.writes.is_empty());
-    add("changed the configs of", has_values.map(|topic| topic.name()).collect(), configured);
-
-    report.has_written =
-        !report.changes.is_empty() || outdated.iter().any(|topic| !rejections.contains_key(topic.name()));
-    report.may_succeed_later = !rejections.is_empty() || !unlisted.is_empty() || !are_defaults_known;
-    report.applied = existing.iter().filter(|topic| topic.is_applied()).count();
-
-    // The causes may have the names of topics in any form.
-    let defects = topics.entries.iter().filter_map(|entry| Some((&entry.settings.name, entry.defect.clone()?)));
-    let defects =
-        defects.chain(in_seconds.iter().filter_map(|entry| Some((&entry.name, entry.retention_in_seconds()?))));
-    for (name, cause) in defects.chain(rejections.iter().map(|(name, error)| (name, error.to_string()))) {
-        report
-            .differences
-            .push(format!("correct the entry of the {}", named("topic", format_args!("{name}: {cause}"))));
-    }
-    let tool = config_tool(context);
-    for topic in &existing {
-        let describe = |difference| topic_advice::describe(topic.name(), &topic.found, difference, &tool, approvals);
-        report.differences.extend(topic.plan.differences.iter().map(describe));
-    }
-    Ok(report)
-}
-
-/// Gives each topic its plan. Most plans need no other broker. Returns false if one lacks the defaults of some pool.
-async fn plan(context: &SidecarContext, topics: &mut [ExistingTopic<'_>], approvals: Approvals<'_>) -> bool {
-    // An approval is used only for a change that the real defaults make a cut.
-    let no_approvals = Approvals { entries: &[], ..approvals };
-    for topic in topics.iter_mut() {
-        topic.plan = plan_topic(topic.declared, &topic.found, &[Retention::new()], no_approvals);
-    }
-    let mut held = Vec::from_iter(topics.iter_mut().filter(|topic| topic.is_held()));
-    if held.is_empty() {
-        return true;
-    }
-
-    let defaults = read_defaults(context).await;
-    mark_empty_topics(context, &mut held).await;
-    for topic in &mut held {
-        topic.plan = plan_topic(topic.declared, &topic.found, &defaults, approvals);
-    }
-    !defaults.iter().any(Retention::is_empty)
-}
-
-fn new_topic(entry: &TopicSettings) -> NewTopic<'_> {
-    let TopicSettings { name, partitions, replication_factor, config } = entry;
-    NewTopic { name, partitions: *partitions, replication_factor: *replication_factor, configs: config }
-}
-
-/// The existing topics, without plans, and the entries of the missing ones.
-async fn observe<'a>(
-    connection: &mut KafkaConnection,
-    declared: &[&'a TopicSettings],
-) -> Result<(Vec<ExistingTopic<'a>>, Vec<&'a TopicSettings>), ConnectionError> {
-    let mut described = BTreeMap::new();
-    let names = Vec::from_iter(declared.iter().map(|topic| TopicReference::Name(&topic.name)));
-    connection.read_topics(&names, |id, topic| drop(described.insert(topic.name, (id, topic.partitions)))).await?;
-
-    let mut existing = Vec::new();
-    let mut missing = Vec::new();
-    for &declared in declared {
-        match described.remove(&declared.name) {
-            Some((id, partitions)) => {
-                let found = ObservedTopic { partitions, ..ObservedTopic::default() };
-                existing.push(ExistingTopic {
-                    declared,
-                    id,
-                    record_name: record_name(&declared.name),
-                    found,
-                    plan: TopicPlan::default(),
-                });
-            }
-            None => missing.push(declared),
-        }
-    }
-
-    // The records are read first, so no value is older than its record.
-    let resources = Vec::from_iter(existing.iter().map(|topic| ConfigResource::ClientMetrics(&topic.record_name)));
-    let records = connection.read_own_configs(&resources, &[RECORD_KEY]).await?;
-    for topic in &mut existing {
-        topic.found.record = records.get(&topic.record_name).map(|one| parse_record(one, topic.id)).unwrap_or_default();
-    }
-
-    let with_keys =
-        Vec::from_iter(existing.iter().filter(|topic| topic.keys().next().is_some() || topic.lacks_partitions()));
-    let keys = with_keys.iter().flat_map(|topic| topic.keys()).chain(TOPIC_RETENTION_KEYS);
-    let keys = Vec::from_iter(BTreeSet::from_iter(keys));
-    let resources = Vec::from_iter(with_keys.iter().map(|topic| ConfigResource::Topic(topic.name())));
-    let mut values = connection.read_own_configs(&resources, &keys).await?;
-    for topic in &mut existing {
-        topic.found.values = values.remove(topic.name()).unwrap_or_default();
-    }
-    Ok((existing, missing))
-}
-
-/// Writes values and record of each topic in one request. A record beside rejected values would look like a change by
-/// hand, so the values are validated first.
-async fn write_configs(
-    connection: &mut KafkaConnection,
-    topics: &[&ExistingTopic<'_>],
-) -> Result<Rejections, ConnectionError> {
-    let mut all = Rejections::new();
-    for batch in topics.chunks(TOPICS_PER_CHANGE) {
-        let values = Vec::from_iter(batch.iter().filter_map(|topic| topic.value_update()));
-        if !values.is_empty() {
-            all.extend(connection.validate_configs(&values).await?);
-        }
-
-        let valid = Vec::from_iter(batch.iter().filter(|topic| !all.contains_key(topic.name())));
-        let records = valid.iter().map(|topic| record_update(&topic.record_name, topic.id, &topic.plan.record));
-        let updates = Vec::from_iter(records.chain(valid.iter().filter_map(|topic| topic.value_update())));
-        if !updates.is_empty() {
-            all.extend(connection.alter_together(&updates).await?);
-        }
-    }
-    Ok(all)
-}
-
-/// The different retentions of the brokers, with an empty one if no broker of some pool responds.
-async fn read_defaults(context: &SidecarContext) -> Vec<Retention> {
-    let cluster = context.controllers();
-    let brokers = Vec::from_iter(cluster.nodes.iter().filter(|node| node.pool.roles.is_broker()));
-    let node_ids = Vec::from_iter(brokers.iter().map(|node| node.node_id));
-    let responses = read_broker_configs(context, &node_ids, retention_in_use).await;
-
-    let responding = brokers.iter().zip(&responses).filter(|(_, response)| response.is_some());
-    let known_pools = BTreeSet::from_iter(responding.map(|(node, _)| &node.pool.stateful_set));
-    let mut defaults = BTreeSet::from_iter(responses.iter().flatten().cloned());
-    if defaults.is_empty() || brokers.iter().any(|node| !known_pools.contains(&node.pool.stateful_set)) {
-        defaults.insert(Retention::new());
-    }
-    Vec::from_iter(defaults)
-}
-
-/// Asks the leaders of the topics that are to get more partitions. A topic that cannot be read may have records.
-async fn mark_empty_topics(context: &SidecarContext, topics: &mut [&mut ExistingTopic<'_>]) {
-    let mut by_leader = BTreeMap::<_, Vec<_>>::new();
-    for topic in topics.iter().filter(|topic| topic.lacks_partitions()) {
-        for partition in &topic.found.partitions {
-            by_leader.entry(partition.leader).or_default().push((topic.name(), partition.index));
-        }
-    }
-
-    let mut empty = BTreeSet::new();
-    for (node_id, endpoint) in ClusterEndpoints::brokers(context) {
-        let Some(led) = by_leader.get(&Some(node_id)) else { continue };
-        let Ok(mut connection) = open(&endpoint).await else { continue };
-        for partitions in led.chunks(OFFSETS_PER_REQUEST) {
-            let ends = connection.log_end_offsets(partitions).await.unwrap_or_default();
-            empty.extend(partitions.iter().zip(ends).filter(|(_, end)| *end == Ok(0)).map(|(partition, _)| *partition));
-        }
+        self.rounds.vote().await?;
+        let mut connection = self.rounds.connect().await?;
+        let result = self.apply(&mut connection, topics).await;
         connection.close().await;
-    }
-    for topic in topics {
-        topic.found.is_empty = topic.found.partitions.iter().all(|one| empty.contains(&(topic.name(), one.index)));
-    }
-}
-
-impl<'a> ExistingTopic<'a> {
-    fn name(&self) -> &'a str {
-        &self.declared.name
+        result
     }
 
-    fn keys(&self) -> impl Iterator<Item = &str> {
-        self.declared.config.keys().chain(self.found.record.keys()).map(String::as_str)
-    }
+    async fn apply(
+        &mut self,
+        connection: &mut KafkaConnection,
+        topics: &DeclaredTopics,
+    ) -> Result<RoundReport, RoundEnd> {
+        let round = TopicRound::observe(connection, topics).await?;
+        if round.has_existing_topic() {
+            self.placement = FirstPlacement::Ended;
+        }
+        self.placement.check()?;
 
-    fn lacks_partitions(&self) -> bool {
-        self.declared
-            .partitions
-            .is_some_and(|count| usize::try_from(count).is_ok_and(|count| count > self.found.partitions.len()))
-    }
-
-    fn is_held(&self) -> bool {
-        let mut differences = self.plan.differences.iter();
-        differences.any(|one| matches!(one, TopicDifference::ShorterRetention { .. } | TopicDifference::MovedKeys(_)))
-    }
-
-    fn needs_write(&self) -> bool {
-        !self.plan.writes.is_empty() || self.plan.record != self.found.record
-    }
-
-    fn is_applied(&self) -> bool {
-        !self.needs_write() && self.plan.partitions.is_none() && self.plan.differences.is_empty()
-    }
-
-    fn value_update(&self) -> Option<ConfigUpdate<'_>> {
-        let values = Vec::from_iter(self.plan.writes.iter().map(|(key, value)| (key.as_str(), value.clone())));
-        (!values.is_empty()).then(|| ConfigUpdate { resource: ConfigResource::Topic(self.name()), values })
+        let report = round.apply(self.rounds.context, connection, &mut self.seen).await?;
+        if !report.has_written
+            && let Err(error) = self.survey.update(connection, topics).await
+        {
+            tracing::debug!("cannot list the topics that are not declared: {}", error_chain(&error));
+        }
+        Ok(RoundReport { note: self.survey.undeclared.clone(), ..report })
     }
 }

@@ -11,17 +11,18 @@ use tokio::task::{spawn_blocking, yield_now};
 use tokio::time::{Instant, sleep};
 
 use crate::agent::{SidecarContext, config_tool};
+use crate::base::Reason;
 use crate::cluster::FollowedUsers;
 use crate::kafka::{KafkaConnection, ScramLogin, ScramLogins};
 use crate::operations::declarations::agent::login_store::{read_credentials, set_random, unreadable_log, write};
 use crate::operations::declarations::agent::loss_check::LossCheck;
-use crate::operations::declarations::agent::rounds::{CHECK_INTERVAL, RoundEnd, RoundReport, Rounds};
 use crate::operations::declarations::lost_logins::{missing_permanent_logins, with_stale_logins};
 use crate::operations::declarations::mounted_users::MountedUsers;
 use crate::operations::declarations::progress::USERS;
 use crate::operations::declarations::user_advice::{describe, describe_abandoned, describe_held_back};
 use crate::operations::declarations::user_plan::{LoginChange, SeenPasswords, UserPlanner};
 use crate::operations::declarations::user_record::{OWN_ITERATIONS, RecordKey};
+use crate::operations::rounds::{CHECK_INTERVAL, RoundEnd, RoundReport, Rounds};
 use crate::{cluster, kafka};
 
 struct UserRounds<'a> {
@@ -41,7 +42,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>) {
     }
     let mut settings = context.state.followed_users.subscribe();
     let mut users = UserRounds {
-        rounds: Rounds::new(&context, USERS),
+        rounds: Rounds::new(&context, USERS, Reason::DeclarationNotApplied),
         loss_check: LossCheck::new(&context),
         key: None,
         seen: SeenPasswords::new(),
@@ -176,7 +177,7 @@ impl UserRounds<'_> {
             differences: plan.held_back.iter().map(describe_held_back).chain(differences).collect(),
             changes: write(connection, &plan.changes).await?,
             has_written: !plan.changes.is_empty(),
-            may_succeed_later: false,
+            ..RoundReport::default()
         })
     }
 

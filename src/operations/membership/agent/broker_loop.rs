@@ -156,11 +156,11 @@ impl BrokerLoop {
 
     async fn take_replicas(&mut self, context: &SidecarContext, own: &Endpoint) -> TaskOutcome {
         let was_moving = self.automatic.is_moving();
-        let result = self.mover.rebalance(own, RebalanceStep::Move).await;
+        let result = self.mover.rebalance(own, &RebalanceStep::Move).await;
         let condition = self.automatic.record(&context.publisher, result);
         if was_moving {
             // After a failure, Kafka elects them itself.
-            self.mover.rebalance(own, RebalanceStep::ElectLeaders).await;
+            self.mover.rebalance(own, &RebalanceStep::ElectLeaders).await;
         }
         (condition, if self.automatic.is_moving() { DRAIN_INTERVAL } else { IDLE_INTERVAL })
     }
@@ -198,10 +198,11 @@ async fn rebalance(
     RebalanceOrder { step, progress }: RebalanceOrder,
 ) {
     let (state, reason, message) = match own {
-        Some(own) => mover.rebalance(own, step).await,
+        Some(own) => mover.rebalance(own, &step).await,
         None => (OrderState::Failed, Reason::RebalanceBlocked, "the agent has no certificate yet".to_owned()),
     };
-    if reason == Reason::BrokerRebalanced || (reason == Reason::BrokerRebalancing && step == RebalanceStep::Move) {
+    let has_share = reason == Reason::BrokerRebalanced && !matches!(step, RebalanceStep::Factor(_));
+    if has_share || (reason == Reason::BrokerRebalancing && step == RebalanceStep::Move) {
         publisher.update(|snapshot| snapshot.unfinished.rebalance = reason == Reason::BrokerRebalancing);
     }
     progress.report(state, reason, &message);

@@ -8,5 +8,6 @@ pub(super) mod upgrade_check;
 pub(super) mod replication_throttle;
 pub(super) mod cordon;
 pub(super) mod replica_mover;
+mod factor_change;
 pub(super) mod optional_broker;
 pub(super) mod broker_loop;

@@ -27,7 +27,7 @@ use crate::operations::membership::rebalance::RebalancePlanner;
 use crate::program::run_concurrently;
 
 pub(crate) struct ReplicaMover {
-    context: Rc<SidecarContext>,
+    pub(super) context: Rc<SidecarContext>,
     pub endpoints: ClusterEndpoints,
     throttle: ReplicationThrottle,
     cordon: BrokerCordon,
@@ -53,7 +53,7 @@ const MAX_CONNECTIONS: usize = 8;
 
 /// A broker applies a change of the metadata within milliseconds. Without this pause, a move that has just ended would
 /// be in neither the list of reassignments nor the metadata of the broker.
-const METADATA_DELAY: Duration = Duration::from_secs(1);
+pub(super) const METADATA_DELAY: Duration = Duration::from_secs(1);
 
 impl ReplicaMover {
     pub(crate) fn new(context: Rc<SidecarContext>) -> Self {
@@ -100,16 +100,17 @@ impl ReplicaMover {
     }
 
     /// One step towards the share of this node's broker. `own` is its endpoint.
-    pub(crate) async fn rebalance(&mut self, own: &Endpoint, step: RebalanceStep) -> OrderResult {
+    pub(crate) async fn rebalance(&mut self, own: &Endpoint, step: &RebalanceStep) -> OrderResult {
         let result = match step {
             RebalanceStep::Check | RebalanceStep::Move => self.take_replicas(own, step).await,
             RebalanceStep::ElectLeaders => elect_leaders(own, self.context.channels.node_id).await,
+            RebalanceStep::Factor(order) => return self.change_factor(own, order).await,
         };
         result.unwrap_or_else(|error| (OrderState::Failed, Reason::RebalanceBlocked, error_chain(&error)))
     }
 
     /// Starts the next moves of replicas to this node's broker when the last ones have ended, or only describes them.
-    async fn take_replicas(&mut self, own: &Endpoint, step: RebalanceStep) -> Result<OrderResult, ConnectionError> {
+    async fn take_replicas(&mut self, own: &Endpoint, step: &RebalanceStep) -> Result<OrderResult, ConnectionError> {
         let (broker, controllers) = (self.context.channels.node_id, self.context.controllers());
         let blocked = |state, message| Ok((state, Reason::RebalanceBlocked, message));
         if !controllers.node_config.brokers.contains(&broker) {
@@ -142,7 +143,7 @@ impl ReplicaMover {
             Err(message) => return blocked(state_if_full, message),
         };
         let names: Vec<String> = moves.iter().take(3).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
-        if step == RebalanceStep::Move {
+        if *step == RebalanceStep::Move {
             self.start_moves(&mut connection, &mut moves, remaining > 0).await?;
         }
         connection.close().await;
@@ -163,7 +164,7 @@ impl ReplicaMover {
     }
 
     /// `has_moves` is also true for moves that are in progress or follow later.
-    async fn start_moves(
+    pub(super) async fn start_moves(
         &mut self,
         own: &mut KafkaConnection,
         moves: &mut Vec<ReplicaAssignment>,
@@ -216,7 +217,7 @@ impl ReplicaMover {
     }
 
     /// Queries the running brokers, unless there are no `partitions`. Another broker that fails gets no replica.
-    async fn disk_space(
+    pub(super) async fn disk_space(
         &self,
         own: &Endpoint,
         listed: &[ListedBroker],

@@ -1,4 +1,5 @@
-//! `kubectl kraftlet rebalance`: gives brokers their share of the replicas, one after the other.
+//! `kubectl kraftlet rebalance`: gives brokers their share of the replicas, one after the other, or gives
+//! topics their declared replication factor.
 //!
 //! The agent of a broker plans and starts a few moves for each order. So the command needs no state, and no new move
 //! starts after it has ended.
@@ -10,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::Instant;
 
-use crate::agent_api::{OrderKind, RebalanceStep};
+use crate::agent_api::{FactorMode, FactorOrder, OrderKind, RebalanceStep};
 use crate::base::Reason;
 use crate::health::OrderStatus;
 use crate::on_call;
@@ -27,9 +28,10 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet rebalance --namespace prod --dry-run      # print what would be moved
   kubectl kraftlet rebalance --namespace prod                # all brokers
   kubectl kraftlet rebalance --namespace prod events-3
+  kubectl kraftlet rebalance --namespace prod --topic orders # apply its declared replicationFactor
 
 Each selected broker, by default each one, takes replicas from fuller ones until it has its share of every topic, and then becomes the \
-leader of those that it should lead. A partition keeps its \
+leader of those that it should lead. Without --topic, a partition keeps its \
 number of replicas and of racks. membership.throttleBytesPerSecond in the settings limits the speed. \
 After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
 
@@ -38,10 +40,16 @@ Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change somethi
 pub(crate) struct KubectlRebalanceArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
-    /// Only print how many replicas each broker would get
+    /// Move nothing else, and give this topic the replicationFactor that the settings declare. Repeat it for further topics
+    #[arg(long = "topic", value_name = "NAME", conflicts_with = "PodSelectionArgs")]
+    topics: Vec<String>,
+    /// Also lower the replication factor of these topics, which deletes replicas
+    #[arg(long, requires = "topics")]
+    confirm: bool,
+    /// Only print what would change
     #[arg(long)]
     dry_run: bool,
-    /// How long to wait for each broker
+    /// How long to wait for each broker or topic
     #[arg(long, value_name = "TIME", default_value = "6h", value_parser = on_call::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
@@ -59,6 +67,9 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<
         let operation = format!("cannot rebalance the brokers of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RebalanceTimedOut);
         let pods = args.selection.select(&session).await?;
+        if !args.topics.is_empty() {
+            return change_factors(&session, &pods, args, &progress).await;
+        }
         progress.bar.set_length(pods.len() as u64);
         for pod in &pods {
             // The agent of a single pod explains why it has no broker.
@@ -75,6 +86,55 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRebalanceArgs) -> Result<
         }
         Ok(())
     })
+}
+
+async fn change_factors(
+    session: &ClusterSession,
+    pods: &[&ClusterPod],
+    args: &KubectlRebalanceArgs,
+    progress: &CommandProgress,
+) -> Result<(), CommandError> {
+    let mut agents = Vec::new();
+    for pod in pods {
+        if is_broker(session, pod).await? {
+            agents.push(session.orders_port(pod, args.orders.port));
+        }
+    }
+    let mode = match (args.dry_run, args.confirm) {
+        (true, _) => FactorMode::Check,
+        (false, false) => FactorMode::Raise,
+        (false, true) => FactorMode::RaiseOrLower,
+    };
+
+    progress.bar.set_length(args.topics.len() as u64);
+    for topic in &args.topics {
+        let order = FactorOrder { topic: topic.clone(), mode };
+        let step = async || step_to_factor(&agents, &order, progress).await;
+        progress.print(&progress.retry_until(&format!("changing the replicas of {topic}"), step).await?);
+        progress.bar.inc(1);
+    }
+    Ok(())
+}
+
+/// Each agent adds the next replicas on its own broker.
+async fn step_to_factor(
+    agents: &[SelectedAgent],
+    order: &FactorOrder,
+    progress: &CommandProgress,
+) -> Result<String, StepError> {
+    let mut pending = "the cluster has no broker".to_owned();
+    for agent in agents {
+        let result = execute(agent, RebalanceStep::Factor(order.clone()), progress).await;
+        match result {
+            Ok(done) if done.reason == Reason::BrokerRebalanced || order.mode == FactorMode::Check => {
+                return Ok(done.message.to_string());
+            }
+            Ok(step) => pending = step.message.to_string(),
+            Err(failure) if failure.exit() == Exit::Retryable => return Err(StepError::NotYet(failure.message())),
+            Err(failure) => return Err(StepError::Failed(failure)),
+        }
+    }
+    Err(StepError::NotYet(pending))
 }
 
 /// Gives the broker its share of the replicas, and then of the leaders. `agent` has the port for orders.
