@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::settings_changes::{assert_refused, commit, config_map, update};
 
-const DEFECTS: [(&str, &str); 11] = [
+const DEFECTS: [(&str, &str); 17] = [
     ("{name: a, partitions: 86400000}", "want at most 10000"),
     ("{name: 'a b'}", "the name is invalid"),
     ("{name: '..'}", "the name is invalid"),
@@ -22,7 +22,16 @@ const DEFECTS: [(&str, &str); 11] = [
     ("{name: a, replicationFactor: 4}", "at most the 3 brokers"),
     ("{name: a, config: {log.retention.ms: 1}}", "did you mean retention.ms?"),
     ("{name: a, config: {retention.ms: 7d}}", "want a whole number from -1"),
-    ("{name: a, config: {message.format.version: '3.0'}}", "have no config"),
+    ("{name: a, config: {message.format.version: '3.0'}}", "Kafka 4.0 has removed the config"),
+    ("{name: a, config: {message.timestamp.difference.max.ms: 1}}", "use message.timestamp.before.max.ms and"),
+    ("{name: a, config: {retention.days: 1}}", "have no config"),
+    ("{name: a, partitions: -1}", "for the default, leave it out"),
+    ("{name: a, config: {min.compaction.lag.ms: 2, max.compaction.lag.ms: 1}}", "must not be above max.compaction"),
+    ("{name: a, config: {remote.storage.enable: true, cleanup.policy: compact}}", "a compacted topic cannot have"),
+    (
+        "{name: a, config: {remote.storage.enable: true, retention.ms: 1, local.retention.ms: -1}}",
+        "local.retention.ms must",
+    ),
 ];
 
 #[tokio::test]
@@ -39,6 +48,58 @@ async fn only_an_added_or_changed_entry_is_refused() {
     commit("", "topics: [{name: a, partitions: 6, replicationFactor: 3, config: {cleanup.policy: 'compact, delete'}}]")
         .await
         .unwrap();
+}
+
+#[tokio::test]
+async fn new_entry_is_checked_with_the_defaults() {
+    for (properties, entry, want) in [
+        ("", "replicationFactor: 2", Some("min.insync.replicas 2, writes with acks=all fail")),
+        ("", "config: {min.insync.replicas: 3}", Some("replication factor of 3")),
+        ("min.insync.replicas: 1", "replicationFactor: 2", None),
+        ("", "replicationFactor: 2, config: {min.insync.replicas: 1}", None),
+        ("", "config: {unclean.leader.election.enable: true}", Some("acknowledged records are lost")),
+        ("unclean.leader.election.enable: true", "config: {unclean.leader.election.enable: false}", None),
+        ("log.cleaner.max.compaction.lag.ms: 1", "config: {min.compaction.lag.ms: 2}", Some("declare both")),
+        ("", "config: {remote.storage.enable: true}", Some("without tiered storage")),
+        ("", "config: {confluent.value.schema.validation: false}", Some("unless your image has it")),
+    ] {
+        let before = format!("properties: {{all: {{{properties}}}}}");
+        let now = format!("{before}\ntopics: [{{name: a, {entry}}}]");
+        let about_topics =
+            |warnings: Vec<String>| warnings.into_iter().find(|warning| warning.starts_with("topics: a:"));
+        for found in [commit(&before, &now).await, update(&Value::Null, &config_map(&now), None).await] {
+            let found = about_topics(found.unwrap());
+            assert_eq!(found.is_some(), want.is_some(), "{now}: {found:?}");
+            assert!(found.zip(want).is_none_or(|(found, want)| found.contains(want)), "{now}");
+        }
+        let with_other = now.replace("topics: [", "topics: [{name: b}, ");
+        assert_eq!(about_topics(commit(&now, &with_other).await.unwrap()), None);
+    }
+}
+
+#[tokio::test]
+async fn unknown_config_of_a_newer_patch_is_only_a_warning() {
+    let settings =
+        |version: &str, key: &str| format!("kafkaVersion: {version}\ntopics: [{{name: a, config: {{{key}: 1}}}}]");
+    for (version, key, is_admitted) in [
+        ("4.3.1", "max.decompressed.message.bytes", false),
+        ("4.3.2", "max.decompressed.message.bytes", true),
+        ("4.3.2", "retention.mss", false),
+    ] {
+        let result = update(&Value::Null, &config_map(&settings(version, key)), None).await;
+        assert_eq!(result.is_ok(), is_admitted, "{version} {key}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn refusal_counts_the_entries_that_it_omits() {
+    let entries = Vec::from_iter((0..8).map(|number| format!("{{name: a{number}, partitions: 0}}"))).join(", ");
+    assert_refused("", &format!("topics: [{entries}]"), "3 further problems").await;
+}
+
+#[tokio::test]
+async fn comma_in_braces_gets_the_advice_to_quote() {
+    assert_refused("", "topics: [{name: a, config: {cleanup.policy: compact,delete}}]", "quote that value").await;
 }
 
 #[test]

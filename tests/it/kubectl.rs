@@ -479,6 +479,26 @@ fn rebalance_repeats_its_order_until_the_end() {
 }
 
 #[test]
+fn rebalance_of_a_topic_orders_only_its_factor() {
+    for (flags, state, reason, code, want) in [
+        ("--topic a --topic b", "Done", "BrokerRebalanced", 0, "text\ntext\n"),
+        ("--topic a --dry-run", "Done", "BrokerRebalancing", 0, "text\n"),
+        ("--topic a --timeout=1s", "Done", "BrokerRebalancing", 1, "changing the replicas of a: text\n"),
+        ("--topic a", "Refused", "RebalanceBlocked", 2, ""),
+        ("--topic a events-0", "Done", "BrokerRebalanced", 64, ""),
+        ("--confirm", "Done", "BrokerRebalanced", 64, ""),
+    ] {
+        let proxied = cluster();
+        for agent in proxied.agents.lock().unwrap().values_mut() {
+            let result = (200, order(state, reason, "text"));
+            agent.extend([("/v1/replication-factor", (202, json!({"order": 1}))), ("/v1/orders/1", result)]);
+        }
+        let (found, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, &format!("rebalance {flags}"));
+        assert_eq!((found, printed.as_str()), (code, want), "{flags}: {failed}");
+    }
+}
+
+#[test]
 fn order_inside_a_step_ends_with_the_timeout_of_that_step() {
     let proxied = cluster();
     let running = order("Running", "OrderAccepted", "it waits for Kafka");

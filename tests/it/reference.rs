@@ -111,6 +111,9 @@ fn chart_has_the_schema_of_the_reference() {
     };
     definitions["PropertiesByRole"]["properties"].as_object_mut().unwrap().values_mut().for_each(allow_numbers);
     allow_numbers(&mut definitions["TopicSettings"]["properties"]["config"]);
+    // The chart refuses such a key itself, because the schema's message would hide the cure.
+    definitions["TopicSettings"]["properties"]["config"]["additionalProperties"]["type"] =
+        json!(["string", "boolean", "integer", "null"]);
     allow_keys_without_entries(keys, &mut definitions);
     let found = fs::read_to_string(file).unwrap();
     let mut schema: Value = serde_json::from_str(&found).unwrap();

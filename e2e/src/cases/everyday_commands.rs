@@ -9,7 +9,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
-use crate::manual::{first_block, read_page};
+use crate::manual::read_page;
 use crate::wait;
 
 struct CommandTable<'a> {
@@ -20,13 +20,11 @@ struct CommandTable<'a> {
 type RowCheck = fn(&CommandTable<'_>, &str) -> Result<()>;
 
 const TABLE: &str = "how-to/topics-and-companions.md#Everyday commands";
-const PLAN: &str = "how-to/topics-and-companions.md#Raise the replication factor";
 
 /// In the order of the table. A check gets the command of its row.
-const CHECKS: [(&str, RowCheck); 6] = [
+const CHECKS: [(&str, RowCheck); 5] = [
     ("delete a topic", delete_topic),
     ("add partitions", add_partitions),
-    ("raise the replication factor", raise_replication_factor),
     ("show a group's lag", show_lag),
     ("reset offsets", reset_offsets),
     ("list who may produce", list_producers),
@@ -85,12 +83,6 @@ fn add_partitions(table: &CommandTable<'_>, command: &str) -> Result<()> {
         let partitions = table.cluster.client()?.call(&["in-sync", "orders", "1", "5"])?;
         wait::holds(partitions.len() == 3, || format!("{partitions:?}"))
     })
-}
-
-fn raise_replication_factor(table: &CommandTable<'_>, command: &str) -> Result<()> {
-    table.run(&(first_block(PLAN, "sh")? + command))?;
-    let in_sync = table.cluster.client()?.wait_in_sync("orders");
-    table.context.verify_that("each partition has three replicas in sync", in_sync).map(drop)
 }
 
 fn show_lag(table: &CommandTable<'_>, command: &str) -> Result<()> {

@@ -49,6 +49,7 @@ const GATE: &[&str] = &[
     "kafka/rights/4.4.0",
     "kafka/declarations/4.4.0-dedicated",
     "kafka/declarations/4.4.0-restarts",
+    "kafka/declarations/racks",
     "kafka/logins",
     "faults/fixed-seed",
 ];

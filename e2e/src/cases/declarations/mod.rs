@@ -4,6 +4,7 @@ mod declaring_cluster;
 mod topics;
 mod users;
 mod faults;
+mod racks;
 mod damage;
 mod restarts;
 mod scram_order;
@@ -33,6 +34,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         }));
     }
     cases.extend([
+        TestCase::standalone(CaseTag::Kafka, "kafka/declarations/racks", 5, racks::run),
         TestCase::standalone(
             CaseTag::Kafka,
             "kafka/declarations/damaged-by-0.10.0",

@@ -10,6 +10,7 @@ use kraftlet::kafka::ConfigResource;
 use crate::api_stand_in::ApiStandIn;
 use crate::cases::declarations::declaring_cluster::{DAY, DeclaringCluster, MONTH, YEAR};
 use crate::cases::doctor::expect_reasons;
+use crate::wait;
 
 const RETENTION: &str = "retention.ms";
 
@@ -18,7 +19,9 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     keys_are_those_of_kafka(declaring)?;
     existing_topic_keeps_its_record(declaring)?;
     changes_by_hand_stay(declaring)?;
-    returning_topic_is_new(declaring)
+    returning_topic_is_new(declaring)?;
+    recreated_topic_gets_its_entry(declaring)?;
+    undeclared_topic_is_listed_until_it_is_deleted(declaring)
 }
 
 fn orders(retention: &str) -> String {
@@ -37,11 +40,12 @@ fn new_topics_beside_bad_entries(declaring: &mut DeclaringCluster<'_>) -> Result
 
     verify_no_names(declaring, &differences, &["a b", "wide", "huge", "typo"])?;
 
-    // Kafka rejects the first pair. It must not be recorded, or it would count as changed by hand.
+    // Kafka rejects the first lag. It must not be recorded, or it would count as changed by hand.
+    declaring.set_by_hand("prices", "max.compaction.lag.ms", "1000")?;
     let policy = "cleanup.policy: 'compact, delete'";
     let with_limits = |local| {
         format!(
-            "{{name: prices, partitions: 5, config: {{{policy}, retention.bytes: -1, compression.type: zstd, max.compaction.lag.ms: 1000, min.compaction.lag.ms: {local}}}}}"
+            "{{name: prices, partitions: 5, config: {{{policy}, retention.bytes: -1, compression.type: zstd, min.compaction.lag.ms: {local}}}}}"
         )
     };
     let revision = declaring.write_topics(&with_limits(2000))?;
@@ -158,4 +162,41 @@ fn returning_topic_is_new(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     declaring.cluster.client()?.call(&["delete", "orders"])?;
     declaring.commit(&orders(YEAR), 1)?;
     declaring.verify_partitions("orders", 2)
+}
+
+/// The agent's next round is a minute away, so the client is faster.
+fn recreated_topic_gets_its_entry(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    let table = |partitions| format!("{{name: table, partitions: {partitions}, config: {{cleanup.policy: compact}}}}");
+    let recreate = |declaring: &mut DeclaringCluster<'_>| {
+        declaring.cluster.client()?.call(&["delete", "table"])?;
+        declaring.create_with_old_record("table")
+    };
+    declaring.commit(&table(2), 1)?;
+    recreate(declaring)?;
+    declaring.commit(&table(2), 1)?;
+    declaring.verify_config("table", "cleanup.policy", "compact")?;
+    declaring.verify_partitions("table", 2)?;
+
+    recreate(declaring)?;
+    let differences = declaring.commit(&table(1), 0)?;
+    declaring.expect_difference(&differences, "cleanup.policy from delete to compact").map(drop)
+}
+
+fn undeclared_topic_is_listed_until_it_is_deleted(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    let has_record = |declaring: &DeclaringCluster<'_>| -> Result<bool> {
+        let names = declaring.query(async |kafka| kafka.client_metrics_names().await)?;
+        Ok(names.iter().any(|name| name == "kraftlet-v1-prices"))
+    };
+    declaring.commit("", 0)?;
+    let output = ApiStandIn::start(&declaring.cluster)?.plugin("doctor")?.output();
+    let note = output.lines().find(|line| line.contains("the settings do not declare")).unwrap_or_default();
+    let is_listed = output.contains("prices") && !note.is_empty() && !note.contains("marker");
+    declaring.context.verify_observed("doctor lists the topics that are not declared", is_listed, &output)?;
+    declaring.context.verify("the record of a topic that exists stays", has_record(declaring)?)?;
+
+    declaring.cluster.client()?.call(&["delete", "prices"])?;
+    declaring.commit("", 0)?;
+    declaring
+        .context
+        .eventually("the record of the deleted topic is gone", || wait::holds(!has_record(declaring)?, String::new))
 }

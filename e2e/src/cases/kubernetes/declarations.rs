@@ -1,13 +1,19 @@
 //! Topics by `helm upgrade`, and SCRAM users by a Secret, as the guides describe them. Only the mount restarts pods.
 
+use std::fs;
+
 use anyhow::{Context, Result};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::json;
 
 use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::guides::clients::with_password;
 use crate::cases::kubernetes::old_records::{FAST_CHECKS, OldRecord};
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::cases::kubernetes::pool_retention::approve;
+use crate::kubernetes::KAFKA_VERSION;
 use crate::kubernetes::kafka::KafkaPods;
+use crate::kubernetes::production::{APPLICATION, CLIENT_PROPERTIES, java_command};
 use crate::wait;
 
 /// The default keeps a record of ten days.
@@ -25,6 +31,41 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     existing_topic(kafka, &reader)?;
     users(kafka, &reader)?;
     kafka.context.verify("no pod has restarted", uids()? == before)
+}
+
+/// Each commit adds a compacted topic, and the ACL of a producer that is already retrying.
+pub(super) fn topics_before_acls(kafka: &mut KafkaPods<'_>) -> Result<()> {
+    const COMMITS: usize = 20;
+    const CLASS: &str = "RetryingProducer";
+    kafka.install_chart(&[&kafka.values_for_application()])?;
+
+    let testbed = kafka.context.testbed;
+    let classes = testbed.release(KAFKA_VERSION)?.compile_program(&testbed.cache, CLASS)?;
+    let class = BASE64_STANDARD.encode(fs::read(classes.join(format!("{CLASS}.class")))?);
+    let script = format!("echo {class} | /bin/busybox base64 -d > /tmp/{CLASS}.class && exec \"$@\"");
+    let count = COMMITS.to_string();
+    let producer = java_command(CLASS, &[CLIENT_PROPERTIES, &count]);
+    kafka.start_pod_with_sidecar(APPLICATION, &[&["bash", "-c", &script, "-"], producer.as_slice()].concat())?;
+    let expect_line = |line: String| {
+        kafka.context.eventually(&line, || {
+            let log = kafka.kubectl(&["logs", APPLICATION, "-c", APPLICATION])?;
+            wait::holds(log.lines().any(|found| found == line), || log)
+        })
+    };
+
+    for last in 0..COMMITS {
+        expect_line(format!("denied table-{last}"))?;
+        let names = Vec::from_iter((0..=last).map(|number| format!("table-{number}")));
+        let topics =
+            Vec::from_iter(names.iter().map(|name| json!({"name": name, "config": {"cleanup.policy": "compact"}})));
+        let entry = json!({"namespace": kafka.namespace, "serviceAccount": APPLICATION, "produce": names});
+        kafka.upgrade_chart(&[&json!({"settings": {"topics": topics, "clients": {"allow": [entry]}}}).to_string()])?;
+        expect_line(format!("written table-{last}"))?;
+    }
+
+    let described = kafka.run_tool("events-0", "topics", "--describe --topic 'table-.*'")?;
+    let compacted = described.matches("cleanup.policy=compact").count();
+    kafka.context.verify_observed("every topic is compacted", compacted == COMMITS, described)
 }
 
 fn existing_topic(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {

@@ -15,9 +15,10 @@ use kraftlet::health::PropertiesSnapshot;
 use kraftlet::kafka::{NodeConfig, NodeId};
 use kraftlet::operations::declarations::{ObservedTopic, TopicDifference, plan_topic};
 use kraftlet::operations::properties::{
-    BrokerDisk, BrokerReport, ClusterVote, PeerRetention, PropertyPlanner, RetentionCut, RetentionGuard,
-    first_retention, properties_snapshot, retention_in_use, retention_of_agents, vote,
+    BrokerDisk, BrokerReport, PeerRetention, PropertyPlanner, RetentionCut, RetentionGuard, first_retention,
+    properties_snapshot, retention_in_use, retention_of_agents, vote,
 };
+use kraftlet::operations::rounds::ClusterVote;
 
 use super::kafka::{Broker, MIN_ISR, RETENTION_KEYS, SIZE, THREADS, Values, alter, text, value};
 
