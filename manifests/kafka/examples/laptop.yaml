@@ -2,6 +2,9 @@
 cpu: 100m
 memory: 1Gi
 settings:
+  properties:
+    all:
+      auto.create.topics.enable: false
   clients:
     allow:
     - {namespace: kafka, serviceAccount: shop, produce: [orders], consume: [orders], groups: [shop]}
