@@ -101,6 +101,12 @@ impl HeldChange {
         Self { resource, from: value(from.to_string()), to: value(to.to_string()) }
     }
 
+    /// The name of a group may have any character. It is encoded as in a URL, so that it stays one word in messages.
+    pub fn of_last_acl(kind: &str, pattern: &str) -> Self {
+        let pattern = String::from_iter(form_urlencoded::byte_serialize(pattern.as_bytes()));
+        Self::of_one_key(format!("acl/{kind}/{pattern}"), "access", "closed", "open")
+    }
+
     /// Such as `retention.ms from 90d to 2h 10m`.
     pub fn describe(&self) -> String {
         let steps = self.from.iter().zip(self.to.values());

@@ -10,7 +10,7 @@
 use std::fmt;
 
 const NOUNS: [&str; 6] = ["partition", "partitions", "topic", "topics", "principal", "principals"];
-const PREFIXES: [&str; 4] = ["User:", "--topic ", "--user ", "topic/"];
+const PREFIXES: [&str; 5] = ["User:", "--topic ", "--user ", "acl/", "topic/"];
 
 /// A quotation mark ends a string of JSON, and an ellipsis a truncated text.
 const ENDS_OF_LIST: [char; 4] = [')', '…', '"', '\n'];
@@ -29,8 +29,6 @@ pub fn without_names(text: &str) -> String {
     for noun in NOUNS {
         text = replace_names(&text, &format!("{noun} ("), &ENDS_OF_LIST, noun);
     }
-    // The name of a group may have spaces.
-    text = replace_names(&text, "acl/", &['{', '<', '"', '\n'], "acl/NAME ");
     for prefix in PREFIXES {
         text = replace_names(&text, prefix, &ENDS_OF_WORD, &format!("{prefix}NAME"));
     }

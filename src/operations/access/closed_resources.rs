@@ -91,7 +91,8 @@ impl ClosedResources {
     }
 
     pub(crate) fn opening(&self, resource: &ClosedResource, approvals: Approvals<'_>) -> Opening {
-        let change = HeldChange::of_one_key(format!("acl/{}", resource.name()), "access", "closed", "open");
+        let (kind, pattern) = resource.name().split_once('/').unwrap_or_default();
+        let change = HeldChange::of_last_acl(kind, pattern);
         let is_used = |id: &str| self.used_approvals.contains(id);
         let entries = approvals.of(&change, is_used);
         if !entries.is_empty() {
