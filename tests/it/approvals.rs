@@ -77,7 +77,7 @@ async fn harmless_change_of_a_topic_has_no_warning() {
         ("", "config: {retention.ms: 2592000000}"),
         ("partitions: 1", "partitions: 6"),
         ("config: {retention.ms: 86400000}", ""),
-        ("", "config: {remote.storage.enable: true, retention.ms: -1, local.retention.ms: 3600000}"),
+        ("config: {remote.storage.enable: true}", "config: {remote.storage.enable: true, local.retention.ms: 3600000}"),
     ] {
         assert_eq!(commit(&topic(old), &topic(new)).await.unwrap(), none, "{new}");
     }

@@ -99,7 +99,8 @@ async fn refusal_counts_the_entries_that_it_omits() {
 
 #[tokio::test]
 async fn comma_in_braces_gets_the_advice_to_quote() {
-    assert_refused("", "topics: [{name: a, config: {cleanup.policy: compact,delete}}]", "quote that value").await;
+    let refusal = commit("", "topics: [{name: a, config: {cleanup.policy: compact,delete}}]").await.unwrap_err();
+    assert!(refusal.contains("quote that value"), "{refusal}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Output;
 
+use kraftlet::cluster::{in_smallest_unit, keys_in_all_units};
 use kraftlet::cluster::{live_revision, parse_settings};
 use serde_json::json;
 
@@ -50,8 +51,10 @@ fn used_node() -> LocalCluster {
 fn held_value(cluster: &LocalCluster, output: &Output, key: &str) -> Option<String> {
     assert_exit(output, 0, &[]);
     let file = fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap();
-    let value = file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-    text(&output.stdout).contains("this broker keeps its longer retention").then(|| value.unwrap().to_owned())
+    let value = keys_in_all_units(key).into_iter().find_map(|key| {
+        Some(in_smallest_unit(&key, file.lines().find_map(|line| line.strip_prefix(&key)?.strip_prefix('='))?))
+    });
+    text(&output.stdout).contains("this broker keeps its longer retention").then(|| value.unwrap())
 }
 
 #[test]
