@@ -140,7 +140,7 @@ fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
 }
 
 fn unused_lines_are_named(live: &LiveCluster<'_>) -> Result<()> {
-    live.commit("all: {log.retention.hours: 720, log.retention.ms: 86400000}")?;
+    live.commit("all: {log.retention.hours: 720, log.retention.ms: 864000000}")?;
     live.expect_status("log.retention.hours is hidden by log.retention.ms")?;
 
     live.commit("all: {log.retention.hours: 720}, combined: {message.max.bytes: 2000000}")?;
@@ -155,7 +155,7 @@ fn removal_waits_for_its_approval(live: &mut LiveCluster<'_>) -> Result<()> {
     live.cluster.stop_pod("broker-0")?;
     live.cluster.start_pod("broker-0")?;
     live.expect_status("does not use all of them")?;
-    live.expect_on_brokers(RETENTION, "2592000000")?;
+    live.expect_on_brokers("log.retention.hours", "720")?;
     live.approve("from 30d to 7d")?;
     live.expect_on_brokers(RETENTION, "604800000")?;
 

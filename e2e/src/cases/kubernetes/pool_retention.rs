@@ -29,7 +29,8 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let uid = kafka.uid("events-0")?;
     reader.run("helm get values events -o yaml > older.yaml && helm uninstall events --wait\n", "")?;
     reader.run("helm install events manifests/kafka -f older.yaml\n", "")?;
-    kafka.expect_replaced("events-0", &uid)?;
+    kafka.context.eventually("the pod is a new one", || wait::holds(kafka.uid("events-0")? != uid, String::new))?;
+    kafka.expect_ready()?;
     let approval = expect_held(kafka)?;
     other.verify_kept()?;
 
