@@ -52,7 +52,8 @@ pub use protocol::metadata_changes::{MetadataChange, PartitionChange, decode_fet
 pub use protocol::node_configs::NodeConfig;
 pub use protocol::raft_voters::decode_voter_change;
 pub use protocol::reassignments::{
-    OngoingReassignment, OngoingReassignments, ReplicaAssignment, decode_alter_reassignments, decode_list_reassignments,
+    OngoingReassignment, OngoingReassignments, ReplicaAssignment, ReplicaCount, decode_alter_reassignments,
+    decode_list_reassignments,
 };
 pub use protocol::registrations::{UnlimitedRegistration, decode_registration_change};
 pub use protocol::repeated_request::{RepeatedRequest, SendRequest};

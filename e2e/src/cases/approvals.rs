@@ -122,7 +122,7 @@ impl Pools<'_> {
         let file = fs::read_to_string(self.cluster.node("broker-1")?.properties_file())?;
         self.context.verify_observed(
             "init writes the pool's retention",
-            file.contains(&format!("\n{RETENTION}={MONTH}\n")),
+            file.contains("\nlog.retention.hours=720\n") && !file.contains(RETENTION),
             &file,
         )?;
 

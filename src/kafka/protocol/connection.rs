@@ -44,7 +44,7 @@ use crate::kafka::protocol::list_offsets::{
 use crate::kafka::protocol::metadata_changes::{MetadataChange, decode_fetch, encode_fetch};
 use crate::kafka::protocol::node_configs::{NodeConfig, decode_node_configs};
 use crate::kafka::protocol::partial_response::PartialResponse;
-use crate::kafka::protocol::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment};
+use crate::kafka::protocol::reassignments::{OngoingReassignments, PartitionFilter, ReplicaAssignment, ReplicaCount};
 use crate::kafka::protocol::registrations::{UnlimitedRegistration, decode_registration_change, encode_unregister};
 use crate::kafka::protocol::requests::{ApiVersions, KafkaApi, ResponseError};
 use crate::kafka::protocol::sasl::{LoginMechanism, SaslLogin};
@@ -416,9 +416,13 @@ impl KafkaConnection {
     }
 
     /// Returns when the reassignments have begun, not when they are complete.
-    pub async fn reassign_partitions(&mut self, assignments: &[ReplicaAssignment]) -> Result<(), ConnectionError> {
+    pub async fn reassign_partitions(
+        &mut self,
+        assignments: &[ReplicaAssignment],
+        count: ReplicaCount,
+    ) -> Result<(), ConnectionError> {
         let api = self.require_common_version(KafkaApi::ALTER_REASSIGNMENTS).await?;
-        let request = reassignments::encode_alter_reassignments(api.version, assignments);
+        let request = reassignments::encode_alter_reassignments(api.version, assignments, count);
         let decode = |reader: WireReader<'_>| reassignments::decode_alter_reassignments(reader, api.version);
         self.send_request(api, request, decode).await
     }

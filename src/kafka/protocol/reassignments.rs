@@ -42,14 +42,24 @@ const MAX_REASSIGNMENTS: usize = 10_000;
 /// `Topic.MAX_NAME_LENGTH`.
 const MAX_TOPIC_BYTES: usize = 249;
 
-/// In version 1, Kafka rejects another number of replicas than before. So a partition keeps its number even if the caller
-/// has outdated metadata.
-pub(crate) fn encode_alter_reassignments(version: i16, assignments: &[ReplicaAssignment]) -> WireWriter {
+/// Whether a reassignment may give a partition another number of replicas. Kafka checks that from version 1 on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaCount {
+    /// A partition keeps its number even if the caller has outdated metadata.
+    Same,
+    MayChange,
+}
+
+pub(crate) fn encode_alter_reassignments(
+    version: i16,
+    assignments: &[ReplicaAssignment],
+    count: ReplicaCount,
+) -> WireWriter {
     let mut body = WireWriter::new();
     body.i32(TIMEOUT_MS);
     if version >= 1 {
-        // `allowReplicationFactorChange`: no.
-        body.i8(0);
+        // `allowReplicationFactorChange`.
+        body.i8(i8::from(count == ReplicaCount::MayChange));
     }
     body.compact_length(assignments.len());
     for one in assignments {
@@ -205,7 +215,7 @@ mod tests {
         });
         for api in versions(KafkaApi::ALTER_REASSIGNMENTS) {
             let body = body.clone().with_allow_replication_factor_change(api.version < 1);
-            check_request(api, encode_alter_reassignments(api.version, &assignments), &body);
+            check_request(api, encode_alter_reassignments(api.version, &assignments, ReplicaCount::Same), &body);
         }
 
         let body = ListPartitionReassignmentsRequest::default().with_timeout_ms(4000).with_topics(None);

@@ -75,7 +75,8 @@ impl FactorPlanner<'_> {
         Some(with(chosen))
     }
 
-    /// The remaining replicas span as many racks as they can, and are all in sync. The leader stays if it can.
+    /// The remaining replicas span as many racks as they can, and are all in sync. A broker that has left the
+    /// settings goes first, and the leader stays if it can.
     fn without_one(&mut self, partition: &TopicPartitionInfo) -> Option<Vec<NodeId>> {
         let without = |broker: NodeId| Vec::from_iter(partition.replicas.iter().copied().filter(|id| *id != broker));
         let most_racks = partition.replicas.iter().map(|broker| self.count_racks(&without(*broker))).max()?;
@@ -86,7 +87,8 @@ impl FactorPlanner<'_> {
         let leads = |broker: NodeId| partition.leader == Some(broker) || partition.replicas.first() == Some(&broker);
 
         let candidates = partition.replicas.iter().copied().filter(is_safe);
-        let chosen = candidates.max_by_key(|broker| (!leads(*broker), self.count(*broker)))?;
+        let chosen =
+            candidates.max_by_key(|broker| (!self.racks.contains_key(broker), !leads(*broker), self.count(*broker)))?;
         self.counts.entry(chosen).and_modify(|count| *count -= 1);
         Some(without(chosen))
     }
@@ -133,6 +135,7 @@ mod tests {
     #[test]
     fn removal_keeps_racks_leaders_and_synced_replicas() {
         assert_eq!(plan("aab", "012 210", 2), ("02 21".to_owned(), 0));
+        assert_eq!(plan("aa", "201", 2), ("01".to_owned(), 0));
         assert_eq!(plan("abc", "012/02", 2), ("02".to_owned(), 0));
         assert_eq!(plan("abc", "012/0", 2), (String::new(), 1));
         assert_eq!(plan("aab", "012/01", 2), (String::new(), 1));

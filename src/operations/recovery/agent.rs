@@ -16,7 +16,8 @@ use crate::agent_api::RecoveryCall;
 use crate::base::{HasReason, Reason, ReportedError};
 use crate::health::Snapshot;
 use crate::kafka::{
-    ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, TopicDescription,
+    ClusterId, ConnectionError, KafkaConnection, NodeId, OngoingReassignments, ReplicaAssignment, ReplicaCount,
+    TopicDescription,
 };
 use crate::operations::recovery::elections::MAX_LEADERLESS;
 use crate::operations::recovery::messages::{
@@ -181,7 +182,7 @@ async fn elect(endpoints: &ClusterEndpoints, elections: &[LeaderElection]) -> Re
     let (reordered, restored) = plan_orders(elections, &ongoing);
     let election = async {
         if !reordered.is_empty() {
-            broker.reassign_partitions(&reordered).await?;
+            broker.reassign_partitions(&reordered, ReplicaCount::Same).await?;
         }
         broker.elect_unclean_leaders(&elections.iter().map(|one| (one.topic.clone(), one.index)).collect()).await
     };
@@ -191,7 +192,7 @@ async fn elect(endpoints: &ClusterEndpoints, elections: &[LeaderElection]) -> Re
         // A request that has failed may have left the first connection unusable.
         let not_restored = |error: ReportedError| error.context("the order of the replicas is not restored");
         let mut broker = connect_to_broker(endpoints).await.map_err(not_restored)?;
-        broker.reassign_partitions(&restored).await.map_err(broker_error).map_err(not_restored)?;
+        broker.reassign_partitions(&restored, ReplicaCount::Same).await.map_err(broker_error).map_err(not_restored)?;
         broker.close().await;
     }
     elected

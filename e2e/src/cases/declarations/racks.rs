@@ -32,6 +32,7 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
 
     first_topics_span_all_racks(declaring)?;
     factor_changes_under_load(declaring)?;
+    single_replica_needs_a_lower_minimum_first(declaring)?;
     later_broker_removes_a_user(declaring)
 }
 
@@ -97,6 +98,20 @@ fn factor_changes_under_load(declaring: &mut DeclaringCluster<'_>) -> Result<()>
         let keys = declaring.cluster.client()?.call(&["dynamic", "30"])?.concat();
         wait::holds(!keys.iter().any(|key| key.contains("throttled")), || keys.join(", "))
     })
+}
+
+fn single_replica_needs_a_lower_minimum_first(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
+    let api = ApiStandIn::start(&declaring.cluster)?;
+    declaring.commit("{name: single, replicationFactor: 1}", 1)?;
+    declaring.commit("{name: single, replicationFactor: 3}", 0)?;
+    let refused = api.plugin("rebalance --topic single")?;
+    let has_advice = refused.code() == 2 && refused.output().contains("Declare min.insync.replicas: 1");
+    declaring.context.verify_observed("a copy that would stop the writes is refused", has_advice, refused.output())?;
+
+    declaring.commit("{name: single, replicationFactor: 3, config: {min.insync.replicas: 1}}", 0)?;
+    api.plugin("rebalance --topic single")?.require_success("the rebalance")?;
+    declaring.commit("{name: single, replicationFactor: 3}", 1)?;
+    expect_racks(declaring, "single", 3)
 }
 
 /// The first three of seven brokers never start.

@@ -14,7 +14,10 @@ use crate::agent_api::{FactorMode, FactorOrder};
 use crate::base::reporting::{named, pluralize};
 use crate::base::{Reason, error_chain};
 use crate::health::{OrderResult, OrderState};
-use crate::kafka::{ConnectionError, Endpoint, KafkaConnection, ListedBroker, ReplicaAssignment, TopicReference};
+use crate::kafka::{
+    ConfigResource, ConfigValues, ConnectionError, Endpoint, KafkaConnection, ListedBroker, MIN_INSYNC_REPLICAS,
+    ReplicaAssignment, ReplicaCount, TopicReference,
+};
 use crate::operations::membership::agent::replica_mover::{METADATA_DELAY, ReplicaMover, connect};
 use crate::operations::membership::portion::{MAX_MOVES, fitting_moves};
 use crate::operations::membership::replication_factor::{Racks, plan_factor};
@@ -30,12 +33,7 @@ impl ReplicaMover {
     pub(super) async fn change_factor(&mut self, own: &Endpoint, order: &FactorOrder) -> OrderResult {
         let subject = named("topic", &order.topic);
         match self.step_to_factor(own, order).await {
-            Ok((factor, 0)) => (OrderState::Done, Reason::BrokerRebalanced, format!("{subject} has {factor} replicas")),
-            Ok((factor, left)) => {
-                let message =
-                    format!("{subject}: {} left to change to {factor} replicas", pluralize(left, "partition"));
-                (OrderState::Done, Reason::BrokerRebalancing, message)
-            }
+            Ok((reason, message)) => (OrderState::Done, reason, format!("{subject} {message}")),
             Err(FactorError::Refused(cause)) => {
                 (OrderState::Refused, Reason::RebalanceBlocked, format!("{subject}: {cause}"))
             }
@@ -45,8 +43,8 @@ impl ReplicaMover {
         }
     }
 
-    /// Returns the declared factor, and the number of partitions that did not have it.
-    async fn step_to_factor(&mut self, own: &Endpoint, order: &FactorOrder) -> Result<(usize, usize), FactorError> {
+    /// Returns what was left to do before this step.
+    async fn step_to_factor(&mut self, own: &Endpoint, order: &FactorOrder) -> Result<(Reason, String), FactorError> {
         let factor = declared_factor(&self.context, &order.topic).await?;
         let mut connection = connect(own).await?;
         let listed = connection.describe_cluster().await?;
@@ -68,10 +66,11 @@ impl ReplicaMover {
             let advice = format!("a factor of {factor} deletes replicas: run the command again with --confirm");
             return Err(FactorError::Refused(advice));
         }
+        check_minimum(&mut connection, &order.topic, &plan.additions).await?;
         if order.mode != FactorMode::Check {
             plan.removals.truncate(MAX_MOVES);
             if !plan.removals.is_empty() {
-                connection.reassign_partitions(&plan.removals).await?;
+                connection.reassign_partitions(&plan.removals, ReplicaCount::MayChange).await?;
             }
             let own_id = self.context.channels.node_id;
             if !ongoing.values().any(|one| one.adding.contains(&own_id)) {
@@ -79,7 +78,14 @@ impl ReplicaMover {
             }
         }
         connection.close().await;
-        Ok((factor, remaining))
+        if remaining == 0 {
+            return Ok((Reason::BrokerRebalanced, format!("has {factor} replicas")));
+        }
+        let effect = if plan.has_surplus { ", which deletes replicas" } else { "" };
+        Ok((
+            Reason::BrokerRebalancing,
+            format!("has {} left to change to {factor} replicas{effect}", pluralize(remaining, "partition")),
+        ))
     }
 
     async fn add_own_replicas(
@@ -96,10 +102,34 @@ impl ReplicaMover {
         let partitions = moves.iter().map(|one| (one.topic.clone(), one.partition)).collect();
         let space = self.disk_space(own, listed, partitions).await?;
         let error = if space.failure.is_some() { FactorError::Failed } else { FactorError::Refused };
-        let mut moves = fitting_moves(moves, broker, space).map_err(error)?;
+        let mut moves =
+            fitting_moves(moves, broker, space).map_err(|cause| error(format!("broker {broker}: {cause}")))?;
         let has_moves = !moves.is_empty();
-        Ok(self.start_moves(connection, &mut moves, has_moves).await?)
+        Ok(self.start_moves(connection, &mut moves, has_moves, ReplicaCount::MayChange).await?)
     }
+}
+
+/// Kafka needs at most as many replicas in sync as a partition has, and a new one counts at once (`Partition.effectiveMinIsr`).
+/// So a partition with fewer than `min.insync.replicas` would take no writes until the copy has ended.
+async fn check_minimum(
+    connection: &mut KafkaConnection,
+    topic: &str,
+    additions: &[ReplicaAssignment],
+) -> Result<(), FactorError> {
+    let Some(present) = additions.iter().map(|one| one.replicas.len() - 1).min() else { return Ok(()) };
+    let mut minimum = None;
+    let read =
+        |_, values: ConfigValues| minimum = values.get(MIN_INSYNC_REPLICAS).and_then(|text| text.parse::<usize>().ok());
+    connection.read_configs(&[ConfigResource::Topic(topic)], &[MIN_INSYNC_REPLICAS], read).await?;
+
+    let minimum = minimum.ok_or_else(|| FactorError::Failed(format!("its {MIN_INSYNC_REPLICAS} is unknown")))?;
+    if present >= minimum {
+        return Ok(());
+    }
+    Err(FactorError::Refused(format!(
+        "with {MIN_INSYNC_REPLICAS} {minimum}, writes would fail until the new replicas are in sync. Declare \
+         {MIN_INSYNC_REPLICAS}: {present} for the topic first, and remove that afterwards"
+    )))
 }
 
 /// An agent with older settings could undo the changes of the others.

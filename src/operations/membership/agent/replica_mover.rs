@@ -15,8 +15,8 @@ use crate::base::reporting::pluralize;
 use crate::base::{Reason, error_chain};
 use crate::health::{OrderResult, OrderState};
 use crate::kafka::{
-    ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, TopicReference,
-    describe_log_dirs,
+    ConnectionError, Endpoint, KafkaConnection, ListedBroker, NodeId, PartitionSet, ReplicaAssignment, ReplicaCount,
+    TopicReference, describe_log_dirs,
 };
 use crate::operations::membership::agent::cordon::BrokerCordon;
 use crate::operations::membership::agent::replication_throttle::{REQUEST_TIMEOUT, ReplicationThrottle, begin_step};
@@ -92,7 +92,7 @@ impl ReplicaMover {
         if self.context.controllers().throttle_rate().is_some() {
             self.throttle.assume_in_use();
         }
-        self.start_moves(&mut connection, &mut plan.moves, plan.remaining > 0).await?;
+        self.start_moves(&mut connection, &mut plan.moves, plan.remaining > 0, ReplicaCount::Same).await?;
         connection.close().await;
         moving.extend(plan.moves.iter().map(|started| (started.topic.clone(), started.partition)));
         self.last_drain = Some(LastDrainPlan { at: Instant::now(), plan: plan.clone(), moving });
@@ -144,7 +144,7 @@ impl ReplicaMover {
         };
         let names: Vec<String> = moves.iter().take(3).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
         if *step == RebalanceStep::Move {
-            self.start_moves(&mut connection, &mut moves, remaining > 0).await?;
+            self.start_moves(&mut connection, &mut moves, remaining > 0, ReplicaCount::Same).await?;
         }
         connection.close().await;
         if remaining > 0 {
@@ -169,6 +169,7 @@ impl ReplicaMover {
         own: &mut KafkaConnection,
         moves: &mut Vec<ReplicaAssignment>,
         has_moves: bool,
+        count: ReplicaCount,
     ) -> Result<(), ConnectionError> {
         if self.throttle.needs_update(self.context.controllers().throttle_rate(), has_moves) {
             self.throttle.update(&self.context, &self.endpoints, own, moves).await?;
@@ -185,7 +186,7 @@ impl ReplicaMover {
         if self.context.controllers().is_draining() {
             moves.retain(|one| !one.replicas.contains(&self.context.channels.node_id));
         }
-        own.reassign_partitions(moves).await
+        own.reassign_partitions(moves, count).await
     }
 
     /// For a broker that is not drained: removes the cordon, and the throttle when the last moves have ended.
