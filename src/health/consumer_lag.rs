@@ -20,7 +20,7 @@ pub struct LagReading {
     pub began_at: SteadyTime,
     pub duration: Duration,
     pub samples: Vec<GroupSample>,
-    /// The groups with a sample that does not fit into a scrape.
+    /// The groups with a sum or a number of members that does not fit into a scrape.
     pub omitted_groups: usize,
     /// The groups with a value that Kafka has not returned.
     pub unreadable_groups: usize,
@@ -40,6 +40,18 @@ pub enum GroupValue {
         topic: String,
         records: u64,
     },
+    /// The same partitions one by one, for a group with members. A scrape has all of them, or none.
+    Partitions {
+        topic: String,
+        partitions: Vec<PartitionLag>,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PartitionLag {
+    pub index: i32,
+    pub offset: i64,
+    pub records: u64,
 }
 
 impl LagReading {

@@ -246,18 +246,35 @@ fn register_consumer_lag(metrics: &mut Registry, snapshot: &Snapshot, now: Syste
 
     let mut lags = Vec::new();
     let mut members = Vec::new();
+    let mut partition_lags = Vec::new();
+    let mut offsets = Vec::new();
     for GroupSample { group, value } in &reading.samples {
         let group = ("consumergroup", group.to_string());
         match value {
             GroupValue::Lag { topic, records } => lags.push((vec![group, ("topic", topic.clone())], *records as f64)),
             GroupValue::Members(count) => members.push((vec![group], *count as f64)),
+            GroupValue::Partitions { topic, partitions } => {
+                for partition in partitions {
+                    let labels =
+                        vec![group.clone(), ("topic", topic.clone()), ("partition", partition.index.to_string())];
+                    partition_lags.push((labels.clone(), partition.records as f64));
+                    offsets.push((labels, partition.offset as f64));
+                }
+            }
         }
     }
+    Gauge("kafka_consumergroup_lag", "Records of a partition after the offset that a group with members has committed")
+        .register(metrics, partition_lags);
+    Gauge("kafka_consumergroup_current_offset", "The offset that a group with members has committed in a partition")
+        .register(metrics, offsets);
     Gauge("kafka_consumergroup_lag_sum", "Records of a topic after the offsets that a group has committed")
         .register(metrics, lags);
     Gauge("kafka_consumergroup_members", "The members of a consumer group").register(metrics, members);
-    Gauge("kraftlet_consumer_groups_omitted", "Groups with a series that is left out to keep the limits of a scrape")
-        .register(metrics, single(reading.omitted_groups as f64));
+    Gauge(
+        "kraftlet_consumer_groups_omitted",
+        "Groups whose sum or members are left out to keep the limits of a scrape",
+    )
+    .register(metrics, single(reading.omitted_groups as f64));
     Gauge("kraftlet_consumer_groups_unreadable", "Groups with a series that is left out because its value is unknown")
         .register(metrics, single(reading.unreadable_groups as f64));
     Gauge("kraftlet_consumer_lag_read_duration_seconds", "Duration of the last reading of the consumer groups")

@@ -21,7 +21,7 @@ pub use client_sidecar_status::{
     CLIENT_REFRESH_PATH, CLIENT_RENEW_PATH, CLIENT_STATUS_PATH, ClientEngineState, ClientSidecarStatus,
     RENEWAL_TOKEN_LABEL, renewal_token_in,
 };
-pub use consumer_lag::{ConsumerLag, GroupSample, GroupValue, LagReading};
+pub use consumer_lag::{ConsumerLag, GroupSample, GroupValue, LagReading, PartitionLag};
 pub use log_dir_condition::{FreeSpaceHistory, MIN_FREE_BYTES, MIN_FREE_INODES, is_read_only};
 pub use log_level::LogLevel;
 pub use metrics::{METRICS_CONTENT_TYPE, ProbeDurations, probe_durations, render_metrics};

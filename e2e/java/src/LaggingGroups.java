@@ -27,6 +27,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  *
  * <p>{@code LaggingGroups PROPERTIES kinds PROTOCOL...} makes a group of each kind, prints "ready", and keeps their members.
  * {@code LaggingGroups PROPERTIES many FROM TO} makes these topics of 50 partitions, each with ten groups that have a lag of 50.
+ * {@code LaggingGroups PROPERTIES small GROUPS TOPICS} makes topics of one partition, and groups with an offset in each.
  */
 public final class LaggingGroups {
     private static final Properties PROPERTIES = new Properties();
@@ -38,6 +39,8 @@ public final class LaggingGroups {
         try (Admin admin = Admin.create(PROPERTIES); KafkaProducer<String, String> producer = producer(Map.of())) {
             if (args[1].equals("kinds")) {
                 kinds(admin, producer, List.of(args).subList(2, args.length));
+            } else if (args[1].equals("small")) {
+                small(admin, Integer.parseInt(args[2]), Integer.parseInt(args[3]));
             } else {
                 many(admin, producer, Integer.parseInt(args[2]), Integer.parseInt(args[3]));
             }
@@ -90,6 +93,18 @@ public final class LaggingGroups {
     }
 
     @SuppressWarnings("removal")
+    private static void small(Admin admin, int groups, int topics) throws Exception {
+        Map<TopicPartition, OffsetAndMetadata> all = new HashMap<>();
+        for (int number = 0; number < topics; number++) {
+            String topic = "shop.orders.v1." + number;
+            admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
+            all.putAll(offsets(topic, 1, 0, ""));
+        }
+        for (int group = 0; group < groups; group++) {
+            commit(admin, "service-" + group, all);
+        }
+    }
+
     private static void transact(KafkaProducer<String, String> producer, long offset) throws Exception {
         producer.beginTransaction();
         produce(producer, "orders", 6, 2);

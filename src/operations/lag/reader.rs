@@ -40,6 +40,9 @@ const MAX_GROUPS_PER_REQUEST: usize = 100;
 /// So many committed offsets are held until their high watermarks are read. They take a few megabytes.
 const OFFSETS_PER_ROUND: usize = 50_000;
 
+/// The name of a topic and its samples take as much memory as this number of offsets.
+const OFFSETS_PER_TOPIC: usize = 20;
+
 /// Each has a response of up to 1 MiB in memory.
 const MAX_CONCURRENT_LEADERS: usize = 8;
 
@@ -67,7 +70,9 @@ pub(super) async fn read(own_broker: &Endpoint) -> Result<LagReading, Connection
     while !left.is_empty() && began.elapsed() < MAX_DURATION {
         let request = async |kafka: &mut KafkaConnection, names: &[&str]| kafka.committed_offsets(names).await;
         committed.extend(reader.read_next(&mut left, request).await?);
-        if topics_of(&committed).map(|topic| topic.partitions.len()).sum::<usize>() >= OFFSETS_PER_ROUND {
+        if topics_of(&committed).map(|topic| OFFSETS_PER_TOPIC + topic.partitions.len()).sum::<usize>()
+            >= OFFSETS_PER_ROUND
+        {
             reader.add_lags(mem::take(&mut committed), &mut tally).await?;
         }
     }

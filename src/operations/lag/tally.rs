@@ -1,12 +1,12 @@
-//! Computes the lags from the offsets, and keeps the largest ones that fit into a scrape.
+//! Computes the lags from the offsets, and keeps the most important ones that fit into a scrape.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::SteadyTime;
-use crate::health::{GroupSample, GroupValue, LagReading};
+use crate::health::{GroupSample, GroupValue, LagReading, PartitionLag};
 use crate::kafka::{ByGroup, CommittedOffsets, GroupProtocol};
 
 /// The high watermarks by topic and partition. It has each topic that exists, without the partitions that are unknown.
@@ -17,8 +17,17 @@ pub(super) struct LagTally {
     groups: BTreeMap<Arc<str>, TalliedGroup>,
     /// The groups that are not read at all, because of their names or their number.
     skipped_groups: usize,
-    /// Each with the lag by which it is kept, the largest first.
-    samples: Vec<(Reverse<u64>, GroupSample)>,
+    /// In the order in which they are kept: by their rank, and then the largest lag first.
+    samples: Vec<(Rank, Reverse<u64>, GroupSample)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// These outlast the sums, so that a rule can find a group whose sum is missing.
+    MembersOfLiveGroup,
+    SumOfLiveGroup,
+    AbandonedGroup,
+    Partitions,
 }
 
 struct TalliedGroup {
@@ -34,6 +43,7 @@ const MAX_BYTES: usize = 800_000;
 
 /// A line without the values of its labels, with the longest number.
 const LINE_BYTES: usize = 80;
+const PARTITION_LINE_BYTES: usize = 110;
 
 /// Kafka accepts 32,767 bytes, so a few groups could take the room of all others.
 const MAX_NAME_BYTES: usize = 255;
@@ -68,7 +78,11 @@ impl LagTally {
         for (name, topics) in committed {
             let Some(group) = self.groups.get_mut(name.as_str()) else { continue };
             let name: Arc<str> = name.into();
-            let sample = |lag, value| (Reverse(lag), GroupSample { group: Arc::clone(&name), value });
+            let is_live = group.members != Some(0);
+            let sample = |rank, lag, value| {
+                let rank = if is_live { rank } else { Rank::AbandonedGroup };
+                (rank, Reverse(lag), GroupSample { group: Arc::clone(&name), value })
+            };
             let mut largest = 0;
             group.has_all_lags = true;
             for CommittedOffsets { topic, partitions } in topics {
@@ -77,17 +91,23 @@ impl LagTally {
                     continue;
                 }
                 let Some(ends) = ends.get(topic.as_str()) else { continue };
-                match total_lag(&partitions, ends) {
-                    Some(records) => {
-                        largest = largest.max(records);
-                        self.samples.push(sample(records, GroupValue::Lag { topic, records }));
-                    }
-                    None => group.has_all_lags = false,
+                let Some(partitions) = partition_lags(&partitions, ends) else {
+                    group.has_all_lags = false;
+                    continue;
+                };
+
+                let records = partitions.iter().fold(0, |sum: u64, one| sum.saturating_add(one.records));
+                largest = largest.max(records);
+                if is_live {
+                    let value = GroupValue::Partitions { topic: topic.clone(), partitions };
+                    self.samples.push(sample(Rank::Partitions, records, value));
                 }
+                self.samples.push(sample(Rank::SumOfLiveGroup, records, GroupValue::Lag { topic, records }));
             }
-            self.samples.extend(group.members.map(|count| sample(largest, GroupValue::Members(count))));
+            let members = group.members.map(GroupValue::Members);
+            self.samples.extend(members.map(|value| sample(Rank::MembersOfLiveGroup, largest, value)));
         }
-        self.keep_largest();
+        self.keep_fitting();
     }
 
     pub(super) fn finish(self, began_at: SteadyTime, duration: Duration) -> LagReading {
@@ -98,42 +118,49 @@ impl LagTally {
         LagReading {
             began_at,
             duration,
-            samples: self.samples.into_iter().map(|(_, sample)| sample).collect(),
+            samples: self.samples.into_iter().map(|(.., sample)| sample).collect(),
             omitted_groups: self.skipped_groups + self.groups.values().filter(|group| group.is_omitted).count(),
             unreadable_groups: self.groups.values().filter(|group| !is_read(group)).count(),
         }
     }
 
-    fn keep_largest(&mut self) {
+    fn keep_fitting(&mut self) {
         self.samples.sort_unstable();
+        let mut lines = 0;
         let mut bytes = 0;
-        let fitting = self.samples.iter().take(MAX_SAMPLES).take_while(|(_, sample)| {
-            bytes += line_bytes(sample);
-            bytes <= MAX_BYTES
+        self.samples.retain(|(rank, _, sample)| {
+            let (own_lines, own_bytes) = size(sample);
+            let fits = lines + own_lines <= MAX_SAMPLES && bytes + own_bytes <= MAX_BYTES;
+            // A topic with many partitions leaves its room to smaller ones. A sum that does not fit ends the list.
+            if fits || *rank != Rank::Partitions {
+                lines += own_lines;
+                bytes += own_bytes;
+            }
+            if let Some(group) = self.groups.get_mut(&sample.group) {
+                group.is_omitted |= !fits && *rank != Rank::Partitions;
+            }
+            fits
         });
-        let count = fitting.count();
-        let omitted: BTreeSet<_> = self.samples.drain(count..).map(|(_, sample)| sample.group).collect();
-        for (name, group) in &mut self.groups {
-            group.is_omitted |= omitted.contains(name);
-        }
     }
 }
 
 /// `None` if the end of a partition is unknown. An offset beyond the end counts as no lag, so that it hides no other.
-fn total_lag(committed: &[(i32, i64)], ends: &BTreeMap<i32, i64>) -> Option<u64> {
-    committed.iter().try_fold(0, |sum: u64, (index, offset)| {
-        let lag = ends.get(index)?.saturating_sub(*offset);
-        Some(sum.saturating_add(u64::try_from(lag).unwrap_or(0)))
-    })
+fn partition_lags(committed: &[(i32, i64)], ends: &BTreeMap<i32, i64>) -> Option<Vec<PartitionLag>> {
+    let lag = |&(index, offset): &(i32, i64)| {
+        let records = u64::try_from(ends.get(&index)?.saturating_sub(offset)).unwrap_or(0);
+        Some(PartitionLag { index, offset, records })
+    };
+    committed.iter().map(lag).collect()
 }
 
-/// The name of a topic has no character that must be escaped.
-fn line_bytes(GroupSample { group, value }: &GroupSample) -> usize {
-    let topic_bytes = match value {
-        GroupValue::Members(_) => 0,
-        GroupValue::Lag { topic, .. } => topic.len(),
+/// In lines and in bytes. The name of a topic has no character that must be escaped.
+fn size(GroupSample { group, value }: &GroupSample) -> (usize, usize) {
+    let (lines, line_bytes) = match value {
+        GroupValue::Members(_) => (1, LINE_BYTES),
+        GroupValue::Lag { topic, .. } => (1, LINE_BYTES + topic.len()),
+        GroupValue::Partitions { topic, partitions } => (2 * partitions.len(), PARTITION_LINE_BYTES + topic.len()),
     };
-    LINE_BYTES + group.len() + group.matches(['"', '\\']).count() + topic_bytes
+    (lines, lines * (line_bytes + group.len() + group.matches(['"', '\\']).count()))
 }
 
 #[cfg(test)]
@@ -198,7 +225,49 @@ mod tests {
             "kraftlet_consumer_groups_unreadable 3.0",
             "kraftlet_consumer_lag_read_duration_seconds 2.0",
         ];
-        assert_eq!(lag_lines(&scrape(mixed_groups(), 90)), want);
+        let metrics = scrape(mixed_groups(), 90);
+        let (of_partitions, others): (Vec<_>, Vec<_>) =
+            lag_lines(&metrics).into_iter().partition(|line| line.contains("partition="));
+        assert_eq!(others, want);
+
+        let of_group = Vec::from_iter(of_partitions.into_iter().filter(|line| line.contains("ahead")));
+        let want = [
+            r#"kafka_consumergroup_lag{consumergroup="ahead",topic="t",partition="0"} 3.0"#,
+            r#"kafka_consumergroup_lag{consumergroup="ahead",topic="t",partition="1"} 0.0"#,
+            r#"kafka_consumergroup_current_offset{consumergroup="ahead",topic="t",partition="0"} 7.0"#,
+            r#"kafka_consumergroup_current_offset{consumergroup="ahead",topic="t",partition="1"} 99.0"#,
+        ];
+        assert_eq!(of_group, want);
+    }
+
+    /// Each group has its members, and offset 0 in so many partitions. Its lag grows with their number.
+    fn scrape_of(groups: &[(String, usize, i32)]) -> String {
+        let ends = HighWatermarks::from([("t".into(), (0..3000).map(|index| (index, 1)).collect())]);
+        let mut tally = LagTally::default();
+        for (name, members, _) in groups {
+            tally.add_group(name, GroupProtocol::Classic);
+            tally.add_members(vec![(name.clone(), *members)]);
+        }
+        let committed = |count: i32| vec![offsets("t", &Vec::from_iter((0..count).map(|index| (index, 0))))];
+        tally.add_offsets(groups.iter().map(|(name, _, count)| (name.clone(), committed(*count))).collect(), &ends);
+        scrape(tally, 0)
+    }
+
+    #[test]
+    fn live_group_keeps_its_sum_beside_abandoned_ones() {
+        let abandoned = (0..5600).map(|number| (format!("old-{number}"), 0, 2));
+        let metrics = scrape_of(&Vec::from_iter(abandoned.chain([("live".to_owned(), 1, 1)])));
+        assert!(metrics.contains(r#"kafka_consumergroup_lag_sum{consumergroup="live",topic="t"} 1.0"#));
+        assert!(!metrics.contains("partition="), "sums come first");
+    }
+
+    #[test]
+    fn topic_has_all_its_partitions_or_none() {
+        let metrics =
+            scrape_of(&[("wide".to_owned(), 1, 3000), ("narrow".to_owned(), 1, 6), ("idle".to_owned(), 0, 6)]);
+        let count = |group: &str| metrics.matches(&format!("consumergroup=\"{group}\",topic=\"t\",partition=")).count();
+        assert_eq!(["wide", "narrow", "idle"].map(count), [0, 12, 0]);
+        assert!(metrics.contains("kraftlet_consumer_groups_omitted 0.0"));
     }
 
     #[test]

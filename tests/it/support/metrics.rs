@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use kraftlet::base::reporting::HealthCondition;
 use kraftlet::base::{ClockStep, Reason, steady_now};
 use kraftlet::health;
-use kraftlet::health::{ConsumerLag, GroupSample, GroupValue, LagReading};
+use kraftlet::health::{ConsumerLag, GroupSample, GroupValue, LagReading, PartitionLag};
 use kraftlet::quorum::VitalSigns;
 use kraftlet::signer::{LostCas, SignerMetrics};
 use kraftlet::state::CaOwner;
@@ -22,7 +22,14 @@ pub(crate) fn all_metrics() -> String {
         fsync_millis: Some(4),
     };
     snapshot.cluster_nodes = Some(3);
-    let values = [GroupValue::Members(1), GroupValue::Lag { topic: "orders".to_owned(), records: 1 }];
+    let values = [
+        GroupValue::Members(1),
+        GroupValue::Lag { topic: "orders".to_owned(), records: 1 },
+        GroupValue::Partitions {
+            topic: "orders".to_owned(),
+            partitions: vec![PartitionLag { index: 0, offset: 1, records: 1 }],
+        },
+    ];
     snapshot.consumer_lag = ConsumerLag::Read(Arc::new(LagReading {
         began_at: steady_now(),
         duration: Duration::ZERO,

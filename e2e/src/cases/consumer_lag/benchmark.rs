@@ -10,6 +10,7 @@ use crate::bench::BenchmarkFigure;
 use crate::cases::consumer_lag::lags;
 use crate::cases::consumer_lag::lags::{SETTING, lagging_groups, total};
 use crate::cases::watching_benchmark::cpu_seconds;
+use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
 use crate::harness::case::CaseContext;
 use crate::process::{BUILD_DEADLINE, output_within, own_peak_kb};
@@ -24,16 +25,7 @@ const PAUSE: Duration = Duration::from_secs(30);
 const MAX_PEAK_MIB: f64 = 32.0;
 
 pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
-    let settings = format!("{LOCAL_CA}{SETTING}");
-    let cluster = &mut small_cluster(context, "4.4.0", SmallLayout::Combined(1), &settings)?;
-    cluster.programs.kraftlet = context.testbed.release_binary()?;
-    cluster.init_all()?;
-    let node = cluster.node(POD)?;
-    let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
-    // This variable takes precedence over the command line.
-    cluster.node_mut(POD)?.kafka.start(java.env("_JAVA_OPTIONS", "-Xmx2g"))?;
-    cluster.wait_for_all_brokers()?;
-
+    let cluster = &mut start(context)?;
     let mut figures = Vec::new();
     for (from, topics) in [(0, 10), (10, 100)] {
         let mut create = lagging_groups(context, cluster)?;
@@ -79,4 +71,35 @@ pub(super) fn run(context: &CaseContext<'_>) -> Result<()> {
         ]);
     }
     bench::report(context, &figures)
+}
+
+/// Each of 500 groups has an offset in each of 1,000 topics of one partition.
+pub(super) fn small_topics(context: &CaseContext<'_>) -> Result<()> {
+    let cluster = &mut start(context)?;
+    output_within(lagging_groups(context, cluster)?.args(["small", "500", "1000"]), BUILD_DEADLINE)?;
+    cluster.start_sidecar(POD)?;
+    let agent = cluster.node(POD)?.agent()?;
+    let metrics = context.eventually("the agent has read all groups", || {
+        wait::pause(Duration::from_secs(1));
+        let metrics = agent.metrics()?;
+        wait::holds(metrics.contains("kraftlet_consumer_groups_unreadable 0.0"), String::new).map(|()| metrics)
+    })?;
+
+    let seconds = total(&metrics, "kraftlet_consumer_lag_read_duration_seconds");
+    context.report(&format!("500 groups on 1,000 topics: a reading takes {seconds:.1} s\n"));
+    let peak_mib = own_peak_kb(cluster.node(POD)?.sidecar.pid()?)? / 1024.0;
+    bench::report(context, &[BenchmarkFigure::at_most("peak MiB without the binary", peak_mib, 16.0, MAX_PEAK_MIB)])
+}
+
+/// Starts Kafka, and no agent.
+fn start(context: &CaseContext<'_>) -> Result<TestCluster> {
+    let mut cluster = small_cluster(context, "4.4.0", SmallLayout::Combined(1), &format!("{LOCAL_CA}{SETTING}"))?;
+    cluster.programs.kraftlet = context.testbed.release_binary()?;
+    cluster.init_all()?;
+    let node = cluster.node(POD)?;
+    let mut java = cluster.release.server(node.engine_class_path().as_deref(), &node.properties_file(), &node.folder);
+    // This variable takes precedence over the command line.
+    cluster.node_mut(POD)?.kafka.start(java.env("_JAVA_OPTIONS", "-Xmx2g"))?;
+    cluster.wait_for_all_brokers()?;
+    Ok(cluster)
 }

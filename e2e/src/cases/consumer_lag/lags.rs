@@ -34,6 +34,19 @@ pub(super) fn of_tool(context: &CaseContext<'_>, cluster: &TestCluster, groups: 
     Ok(lags)
 }
 
+/// The series that the agents must export for the partitions of a group with members.
+pub(super) fn partition_lines(context: &CaseContext<'_>, cluster: &TestCluster, group: &str) -> Result<Vec<String>> {
+    let printed = run_tools(context, cluster, &format!("kafka consumer-groups --describe --group {group}"))?;
+    let mut lines = Vec::new();
+    for row in Regex::new(r"(?m)^\S+ +(\S+) +(\d+) +(\d+) +\d+ +(\d+) ")?.captures_iter(&printed) {
+        let [topic, partition, offset, lag] = row.extract().1;
+        let labels = format!(r#"{{consumergroup="{group}",topic="{topic}",partition="{partition}"}}"#);
+        lines.push(format!("kafka_consumergroup_lag{labels} {lag}.0\n"));
+        lines.push(format!("kafka_consumergroup_current_offset{labels} {offset}.0\n"));
+    }
+    Ok(lines)
+}
+
 /// Adds the values of a series that several agents export, so that such a series is not equal to Kafka's. The names of
 /// the groups stay escaped.
 pub(super) fn of_metrics(metrics: &str) -> Result<Lags> {

@@ -33,6 +33,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         // KIP-848 is only a preview before Kafka 4.0.
         case("3.9.2", &["classic"]),
         TestCase::benchmark("bench/consumer-lag", benchmark::run),
+        TestCase::benchmark("bench/consumer-lag-small-topics", benchmark::small_topics),
     ]
 }
 
@@ -68,6 +69,20 @@ fn run(context: &CaseContext<'_>, release: &str, protocols: &[&str]) -> Result<(
         let mut want = protocols.iter().map(|group| members(group, 2)).chain([members("empty-0", 0)]);
         wait::holds(want.all(|line| metrics.contains(&line)), || metrics.clone())
     })?;
+
+    for group in protocols {
+        context.eventually(
+            &format!("the agents export each partition of {group} as Kafka's tool prints it"),
+            || {
+                let want = lags::partition_lines(context, &cluster, group)?;
+                let metrics = metrics_of(&cluster, &pods)?;
+                let is_complete = !want.is_empty() && want.iter().all(|line| metrics.contains(line));
+                wait::holds(is_complete && !metrics.contains("_lag{consumergroup=\"empty-"), || {
+                    format!("{want:?}\n{metrics}")
+                })
+            },
+        )?;
+    }
 
     // Kafka's tool runs in the first pod.
     let is_coordinator = |pod: &&String| metrics_of(&cluster, &[pod]).is_ok_and(|text| text.contains("\"empty-"));
