@@ -80,6 +80,7 @@
 //! | [`session`] | the connection of a command of `kubectl kraftlet` to a cluster |
 //! | [`operations::adoption`] | the settings for a running cluster that kraftlet did not configure |
 //! | [`operations::conversion`] | the manifests of a Kafka without kraftlet, changed into those of a new cluster |
+//! | [`operations::diff`] | what a change of the manifests does to Kafka |
 //! | [`operations::membership`] | the changes that make voters, brokers and features match the settings |
 //! | [`operations::replacement`] | the replacement of a lost machine or disk |
 //! | [`operations::outage`] | the partitions that clients cannot use |

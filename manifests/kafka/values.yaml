@@ -35,6 +35,10 @@ settings:
   #     source: {signer: {}}
   #     lifetime: 30d
 
+# Each team's `topics`, `allow` and `approvals`, which the chart adds to the lists in `settings`. Helm merges this map, so each team can have
+# a values file of its own. Teams are not a security boundary. See examples/teams.yaml and docs/reference/chart.md.
+teams: {}
+
 # Listeners beside those, such as [{name: PARTNERS, port: 9094, for: [clients]}].
 extraListeners: []
 

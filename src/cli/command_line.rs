@@ -14,9 +14,10 @@ use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
 use crate::base::{HasReason, Reason, Severity};
+use crate::cli::diff::DiffArgs;
 use crate::cli::inject::{InjectArgs, UninjectArgs};
 use crate::cli::new_cluster::NewClusterArgs;
-use crate::cli::{inject, new_cluster};
+use crate::cli::{diff, inject, new_cluster};
 use crate::client_sidecar::ClientSidecarArgs;
 use crate::cluster::BUILT_IN_JAR;
 use crate::doctor::DoctorArgs;
@@ -57,6 +58,8 @@ enum CliCommand {
     NewCluster(NewClusterArgs),
     /// Print what init would do, and the origin of each property, without writing anything
     Explain(ExplainArgs),
+    /// Print what a change of the manifests does to Kafka, without a cluster
+    Diff(DiffArgs),
     /// Add kraftlet to the StatefulSets and Pods in manifests
     Inject(InjectArgs),
     /// Remove from manifests what inject has added
@@ -90,7 +93,7 @@ enum CliCommand {
 }
 
 /// The commands that the plugin has too, because the archive of a release has the binary only under that name.
-const OFFLINE_COMMANDS: [&str; 6] = ["new-cluster", "inject", "uninject", "schema", "cluster-id", "engine-jar"];
+const OFFLINE_COMMANDS: [&str; 7] = ["new-cluster", "diff", "inject", "uninject", "schema", "cluster-id", "engine-jar"];
 
 /// Kubernetes shows the content of this file in `kubectl describe pod` (terminationMessagePath).
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -209,6 +212,7 @@ fn run(command: &CliCommand) -> Result<CommandOutput, CommandError> {
         CliCommand::Inject(args) => inject::run(args)?,
         CliCommand::Uninject(args) => inject::uninject(args)?,
         CliCommand::Signer(args) => signer::run(args).map(|()| String::new())?,
+        CliCommand::Diff(args) => return diff::run(args),
         CliCommand::Explain(args) => return init::explain(args),
         CliCommand::Status(args) => return on_call::run(args),
         CliCommand::Doctor(args) => return doctor::run(args),

@@ -2,6 +2,7 @@
 
 mod cluster_manifests;
 mod inject;
+mod diff;
 mod new_cluster;
 mod command_line;
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::reporting::named;
 use crate::base::{Finding, Reason};
 use crate::cluster::certificate::CertificateConfig;
 use crate::cluster::client_rights::ClientRight;
@@ -73,9 +74,10 @@ pub fn ineffective_right(cluster: &Cluster, user_lines: &[PropertyLine]) -> Opti
     }
 
     let has_only_subjects = has_only_subjects(cluster, user_lines);
-    cluster.rights.entries.iter().find_map(|(right, entry)| {
+    cluster.rights.entries.keys().find_map(|right| {
         let of_principal = if has_only_subjects { unmatched_subject(right) } else { None };
-        Some(format!("clients.allow[{}] {}", entry.index, of_principal.or_else(|| unmatched_pattern(right))?))
+        let problem = of_principal.or_else(|| unmatched_pattern(right))?;
+        Some(format!("clients.allow: the entry of the {} {problem}", named("principal", &right.principal)))
     })
 }
 

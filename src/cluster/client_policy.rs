@@ -32,6 +32,11 @@ struct AllowedAccount {
 }
 
 impl ClientPolicy {
+    /// Each as `namespace/name`.
+    pub(crate) fn service_accounts(&self) -> impl Iterator<Item = String> {
+        self.allowed.keys().map(|(namespace, account)| format!("{namespace}/{account}"))
+    }
+
     /// `None` if no entry has pods, and no listener would accept them.
     pub(crate) fn new(
         settings: &ClientSettings,

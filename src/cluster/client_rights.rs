@@ -14,11 +14,9 @@ pub struct ClientRights {
     pub has_derived_principals: bool,
 }
 
-/// The first entry that has a right.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RightEntry {
-    pub index: usize,
-    /// Also if only a later entry with this right has `keepAcls`.
+    /// Whether any entry with this right has `keepAcls`.
     pub keeps_acls: bool,
 }
 
@@ -41,6 +39,9 @@ pub enum RightKind {
     Manage,
     /// Its pattern is always `*`.
     Observe,
+    /// `Produce` without the permission to create the topic.
+    Write,
+    DeleteGroup,
 }
 
 /// The limit of a topic's name (`Topic.MAX_NAME_LENGTH`). Each right has a copy of its principal, so that has it too.
@@ -51,7 +52,7 @@ impl ClientRights {
         let mut rights = Self::default();
         let mut findings = Vec::new();
         for (index, entry) in settings.allow.iter().enumerate() {
-            if let Err((key, message)) = rights.add_entry(index, entry) {
+            if let Err((key, message)) = rights.add_entry(entry) {
                 findings.push((vec!["allow".to_owned(), index.to_string(), key.to_owned()], message));
             }
         }
@@ -65,7 +66,7 @@ impl ClientRights {
     }
 
     /// The error has a key of the entry, and a message.
-    fn add_entry(&mut self, index: usize, entry: &AllowedClient) -> Result<(), (&'static str, String)> {
+    fn add_entry(&mut self, entry: &AllowedClient) -> Result<(), (&'static str, String)> {
         if let Some(principal) = &entry.principal {
             check_principal(principal).map_err(|message| ("principal", message))?;
         }
@@ -75,10 +76,12 @@ impl ClientRights {
             .or_else(|| Some(format!("User:CN={:.MAX_COMMON_NAME$}", entry.fixed_common_name()?)));
 
         let observed = Vec::from_iter(entry.observe.then(|| "*".to_owned()));
+        let deleted = if entry.delete_groups { entry.groups.clone() } else { Vec::new() };
         let lists = [
-            ("produce", RightKind::Produce, &entry.produce),
+            ("produce", if entry.create_topics { RightKind::Produce } else { RightKind::Write }, &entry.produce),
             ("consume", RightKind::Consume, &entry.consume),
             ("groups", RightKind::Group, &entry.groups),
+            ("groups", RightKind::DeleteGroup, &deleted),
             ("transactionalIds", RightKind::TransactionalId, &entry.transactional_ids),
             ("manage", RightKind::Manage, &entry.manage),
             ("observe", RightKind::Observe, &observed),
@@ -91,8 +94,7 @@ impl ClientRights {
                     return Err((key, format!("the entry has no single principal for its rights; {want}")));
                 };
                 let right = ClientRight { principal, kind, pattern: pattern.clone() };
-                self.entries.entry(right).or_insert(RightEntry { index, keeps_acls: false }).keeps_acls |=
-                    entry.keep_acls;
+                self.entries.entry(right).or_insert(RightEntry { keeps_acls: false }).keeps_acls |= entry.keep_acls;
                 self.has_derived_principals |= entry.principal.is_none();
             }
         }
@@ -102,7 +104,7 @@ impl ClientRights {
 
 impl RightKind {
     pub(crate) fn is_of_topics(self) -> bool {
-        matches!(self, Self::Produce | Self::Consume | Self::Manage | Self::Observe)
+        matches!(self, Self::Produce | Self::Write | Self::Consume | Self::Manage | Self::Observe)
     }
 }
 

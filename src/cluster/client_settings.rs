@@ -51,6 +51,9 @@ pub(crate) struct AllowedClient {
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub produce: Vec<String>,
+    /// Whether `produce` includes the permission to create these topics.
+    #[serde(default = "default_create_topics")]
+    pub create_topics: bool,
     /// The topics that it may read.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
@@ -59,6 +62,9 @@ pub(crate) struct AllowedClient {
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub groups: Vec<String>,
+    /// Whether it may also delete these groups, and their offsets.
+    #[serde(default)]
+    pub delete_groups: bool,
     /// The transactional ids that it may use.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
@@ -94,6 +100,10 @@ impl AllowedClient {
 /// no dot at all.
 pub(crate) fn default_name(namespace: &str, service_account: &str) -> String {
     format!("{namespace}.{service_account}")
+}
+
+fn default_create_topics() -> bool {
+    true
 }
 
 /// A stolen key is useless after a day, and the signer may be unavailable for eight hours.

@@ -88,7 +88,8 @@ impl SettingsError {
     /// The same with the keys in place of the positions, for a file that a chart has written and no person has seen.
     pub fn with_keys(&self, root: &YamlNode) -> String {
         let shown = self.findings.iter().take(MAX_SHOWN).map(|SettingsFinding { position, message }| {
-            format!("settings{}: {message}", truncated_message(&path_to(root, *position)))
+            let name = entry_at(root, *position).map_or_default(|name| format!(" ({name})"));
+            format!("settings{}: {message}", truncated_message(&(path_to(root, *position) + &name)))
         });
         shown.collect::<Vec<_>>().join("\n")
     }
@@ -141,6 +142,22 @@ fn path_to(node: &YamlNode, position: TextPosition) -> String {
         }
     };
     step.map(|(name, child)| name + &path_to(child, position)).unwrap_or_default()
+}
+
+/// The topic, the client or the approval whose entry has this position. The chart joins these lists from several files, so
+/// an index alone fits none of them.
+fn entry_at(node: &YamlNode, position: TextPosition) -> Option<String> {
+    let YamlValue::Mapping(entries) = &node.kind else { return None };
+    let entry = entries.iter().rfind(|entry| entry.position <= position)?;
+    let items = match (entry.key.as_str(), &entry.value.kind) {
+        ("clients", _) => return entry_at(&entry.value, position),
+        ("topics" | "allow" | "approvals", YamlValue::Sequence(items)) => items,
+        _ => return None,
+    };
+    let item = items.iter().rfind(|item| item.position <= position)?.value();
+    ["name", "principal", "serviceAccount", "resource"]
+        .iter()
+        .find_map(|key| Some(format!("{key} {}", item.get(key)?.as_str()?)))
 }
 
 /// Whether this line may have a password: it is in `properties`, or it or a line above it in the tree names a secret.

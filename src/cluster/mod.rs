@@ -74,12 +74,13 @@ pub use certificate_names::{
     advertised_names, bootstrap_address, certificate_names, external_names, node_specific_name, owns_name,
     service_names,
 };
-pub(crate) use change::access::makes_anonymous_a_super_user;
+pub(crate) use change::access::{makes_anonymous_a_super_user, opened_resources};
 pub use change::members::{check_voters, id_refusal};
-pub(crate) use change::records::{pool_retention, shorter_retention};
-pub(crate) use change::rules::changed_staged_key;
+pub(crate) use change::records::{pool_properties, pool_retention, shorter_retention};
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
+pub(crate) use change::rules::{changed_settings, changed_staged_key};
 pub use change::topics::check_entries;
+pub(crate) use change::topics::held_topic_changes;
 pub use change::update::SettingsUpdate;
 pub use client_policy::ClientPolicy;
 pub use client_rights::{ClientRight, ClientRights, RightEntry, RightKind};
@@ -136,10 +137,10 @@ pub use property_line::{PropertyDifference, PropertyLine, PropertyOrigin, proper
 pub(crate) use property_readers::is_read_by;
 pub use property_readers::misplaced_properties;
 pub use record_keys::{decides_fate_of_records, kafka_default, protects_less};
-pub(crate) use retention::retention_keys;
 pub use retention::{
     RETENTION_TIME, Retention, RetentionChange, is_cleanup_policy, is_longer, is_retention, is_shorter,
 };
+pub(crate) use retention::{readable_value, retention_keys};
 pub use schema_check::nearest_name;
 pub use security_rules::authorizer_conflict;
 pub use server_properties::{

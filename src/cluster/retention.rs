@@ -108,6 +108,7 @@ pub(crate) fn readable_value(key: &str, value: &str) -> String {
     match (limit(value), key.rsplit('.').next()) {
         (Some(i64::MAX), _) => "unlimited".to_owned(),
         (Some(ms), Some("ms")) => readable_duration(ms),
+        (Some(hours), Some("hours")) => readable_duration(hours.saturating_mul(3_600_000)),
         (Some(minutes), Some("minutes")) => readable_duration(minutes.saturating_mul(60_000)),
         (Some(bytes), Some("bytes")) => readable_size(bytes),
         _ if value.is_empty() => "\"\"".to_owned(),

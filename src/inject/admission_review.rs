@@ -9,7 +9,7 @@ use crate::inject::plan::InjectionPlan;
 use crate::kubernetes::is_dns_name;
 use crate::manifest::{InjectionRefusal, PodPatch};
 
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AdmissionRequest {
     /// Identifies the request; the response has to repeat it.

@@ -58,5 +58,6 @@ pub(crate) use pod_user::root_refusal;
 pub use reinjection::Reinjection;
 pub(crate) use replicas::{claim_retention, first_ordinal, node_count};
 pub use server_options::DNS_CACHE_OPTION;
+pub(crate) use settings_warnings::has_unseen_properties;
 pub(crate) use variables::variable_lines;
 pub use yaml::rewrite::{ChangedText, change_text};

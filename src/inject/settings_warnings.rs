@@ -71,15 +71,21 @@ fn external_name_warnings(cluster: &Cluster, namespace: &str) -> Vec<String> {
     warnings
 }
 
+/// Whether a properties file or `envFrom` may set properties.
+pub(crate) fn has_unseen_properties(template: &Value, cluster: &Cluster) -> bool {
+    let Ok(kafka) = KafkaContainer::find(template) else { return false };
+    let folder = Path::new(&cluster.properties_folder);
+    let mut mounts = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));
+    mounts.any(|path| folder.starts_with(path) || Path::new(path).starts_with(folder))
+        || !kafka.list("envFrom").is_empty()
+}
+
 /// For the pod template of a pool. Its plan has refused a missing container and invalid variables before.
 pub(crate) fn of_template(template: &Value, cluster: &Cluster, pool: &Pool, namespace: Option<&str>) -> Vec<String> {
     let Ok(kafka) = KafkaContainer::find(template) else { return Vec::new() };
     let environment = cluster::entry_point_environment(kafka.list("env"));
     let lines = variable_lines(template, cluster);
-    let folder = Path::new(&cluster.properties_folder);
-    let mut mounts = kafka.list("volumeMounts").iter().filter_map(|mount| text(mount, "mountPath"));
-    let has_files = mounts.any(|path| folder.starts_with(path) || Path::new(path).starts_with(folder));
-    let unseen = if has_files || !kafka.list("envFrom").is_empty() {
+    let unseen = if has_unseen_properties(template, cluster) {
         UnseenInputs::Properties
     } else {
         UnseenInputs::beside(&environment)

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::base::yaml::{KubectlValue, ManifestError, ManifestText};
 use crate::base::{Reason, yaml};
 use crate::cluster;
-use crate::kubernetes::{POD_ANNOTATIONS, text};
+use crate::kubernetes::{POD_ANNOTATIONS, REVISION_ANNOTATION, annotation, text};
 use crate::manifest::refusal::InjectionRefusal;
 use crate::manifest::stored_settings::SettingsResult;
 use crate::manifest::{objects, stored_settings};
@@ -61,11 +61,14 @@ impl<'a> ManifestDocument<'a> {
         }
     }
 
-    /// The settings in a ConfigMap of this document. Findings in a literal block have their position in the file.
+    /// The settings in a ConfigMap of this document. Findings in a literal block have their position in the file, unless
+    /// the chart has written it.
     pub(crate) fn settings(&self, config_map: &Value) -> SettingsResult {
         let block_start = |yaml: &str| self.source.content.as_ref().ok()?.literal_blocks.get(yaml).copied();
         let block = stored_settings::settings_text(config_map).and_then(|yaml| Some((yaml, block_start(yaml)?)));
-        let Some((yaml, start)) = block else { return stored_settings::parse_settings(config_map) };
+        let (Some((yaml, start)), None) = (block, annotation(config_map, REVISION_ANNOTATION)) else {
+            return stored_settings::parse_settings(config_map);
+        };
         cluster::parse_settings(self.file_name, yaml.as_bytes()).map(Arc::new).map_err(|mut error| {
             for finding in &mut error.findings {
                 finding.position.line += start.line.saturating_sub(1);

@@ -14,6 +14,7 @@
 
 pub mod adoption;
 pub mod conversion;
+pub mod diff;
 pub mod membership;
 pub mod replacement;
 pub mod outage;

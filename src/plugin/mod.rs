@@ -54,7 +54,7 @@ use crate::session::{ClusterArgs, OrdersPortArgs};
     bin_name = "kubectl kraftlet",
     version,
     max_term_width = 110,
-    after_help = "These commands need no cluster: new-cluster, inject, uninject, schema, cluster-id, engine-jar.\n\n\
+    after_help = "These commands need no cluster: new-cluster, diff, inject, uninject, schema, cluster-id, engine-jar.\n\n\
                   Without kubectl-kraftlet on the PATH, use \"kraftlet --kubernetes <COMMAND>\". For shell \
                   completion, also link the binary as kubectl_complete-kraftlet."
 )]

@@ -1,7 +1,7 @@
 //! The agents of 0.10.0 hold nothing back. Until their pods have restarted, the webhook refuses what they would apply.
 
 use crate::base::{Finding, Reason};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, RightKind};
 use crate::manifest::InjectionRefusal;
 use crate::workloads::Pod;
 
@@ -20,6 +20,17 @@ impl FormerAgents {
         matches!(warning.reason, Reason::RetentionDropped | Reason::ResourceOpenedToAll)
     }
 
+    /// The keys in these settings that 0.10.0 does not have.
+    pub(crate) fn unknown_keys(cluster: &Cluster) -> Vec<&'static str> {
+        let has_right = |kind| cluster.rights.entries.keys().any(|right| right.kind == kind);
+        let keys = [
+            ("approvals", !cluster.approvals.is_empty()),
+            ("createTopics", has_right(RightKind::Write)),
+            ("deleteGroups", has_right(RightKind::DeleteGroup)),
+        ];
+        keys.into_iter().filter(|(_, is_used)| *is_used).map(|(key, _)| key).collect()
+    }
+
     pub(crate) fn add(&mut self, pod: &Pod, cluster: &Cluster) {
         let Some(pool) = pod.stateful_set().and_then(|owner| cluster.pool(&owner.name)) else { return };
         if !pod.metadata.annotations.injected.starts_with("0.10.") {
@@ -34,10 +45,10 @@ impl FormerAgents {
     }
 
     /// Such an agent would take the settings for invalid, and apply no further change.
-    pub(crate) fn check_approvals(&self) -> Result<(), InjectionRefusal> {
+    pub(crate) fn check_key(&self, key: &str) -> Result<(), InjectionRefusal> {
         let Some(pod) = self.broker.as_ref().or(self.controller.as_ref()) else { return Ok(()) };
         let message = format!(
-            "pod {pod} still has an agent of kraftlet 0.10.0, which does not accept `approvals`. Restart all pods with the new \
+            "pod {pod} still has an agent of kraftlet 0.10.0, which does not accept `{key}`. Restart all pods with the new \
              agent first"
         );
         Err(InjectionRefusal::new(Reason::SettingsInvalid, message))

@@ -21,6 +21,7 @@ pub(crate) use records::VariableChange;
 pub use rollback::with_rollback_advice;
 pub use running_revisions::RunningRevisions;
 pub use scale::{AbsentAgent, ManagedStatefulSet, RemovedPod, ScaleDown};
-pub(crate) use settings_change::{ProposedChange, StoredObjects, review_change};
+pub(crate) use settings_change::{KnownObjects, ProposedChange, StoredObjects, review_change};
 pub use settings_change::{check_revision, review_in_empty_namespace};
+pub(crate) use stateful_set::has_run_without_claims;
 pub use stateful_set::{admit_dry_run, plan_managed};

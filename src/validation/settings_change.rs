@@ -94,8 +94,9 @@ pub(crate) async fn review_change(
     if findings.iter().any(FormerAgents::may_apply) {
         stored.former_agents(before).await?.check(&findings)?;
     }
-    if before.approvals.is_empty() && !now.approvals.is_empty() {
-        stored.former_agents(before).await?.check_approvals()?;
+    let former_keys = FormerAgents::unknown_keys(before);
+    if let Some(key) = FormerAgents::unknown_keys(now).into_iter().find(|key| !former_keys.contains(key)) {
+        stored.former_agents(before).await?.check_key(key)?;
     }
     Ok(findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect())
 }
@@ -109,17 +110,28 @@ pub fn review_in_empty_namespace(
 ) -> Result<Vec<String>, InjectionRefusal> {
     let time = SystemTime::UNIX_EPOCH;
     let change = ProposedChange { before, now, config_maps, namespace, variables: &PodLines::new(), time };
-    match pin!(review_change(change, &EmptyNamespace)).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(result) => result,
-        Poll::Pending => unreachable!("no read of an empty namespace waits"),
+    KnownObjects::default().review(change)
+}
+
+/// A namespace without pods, for a review without an API server.
+#[derive(Default)]
+pub(crate) struct KnownObjects {
+    pub stateful_sets: Vec<StatefulSet>,
+    pub identity: Option<ClusterIdentity>,
+}
+
+impl KnownObjects {
+    pub(crate) fn review(&self, change: ProposedChange<'_>) -> Result<Vec<String>, InjectionRefusal> {
+        match pin!(review_change(change, self)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => unreachable!("no read of a known object waits"),
+        }
     }
 }
 
-struct EmptyNamespace;
-
-impl StoredObjects for EmptyNamespace {
-    async fn stateful_sets(&self, _: BTreeSet<String>) -> Result<Vec<StatefulSet>, InjectionRefusal> {
-        Ok(Vec::new())
+impl StoredObjects for KnownObjects {
+    async fn stateful_sets(&self, names: BTreeSet<String>) -> Result<Vec<StatefulSet>, InjectionRefusal> {
+        Ok(self.stateful_sets.iter().filter(|set| names.contains(&set.metadata.name)).cloned().collect())
     }
 
     async fn running_revisions(&self, _: &Cluster) -> Result<RunningRevisions, InjectionRefusal> {
@@ -131,7 +143,7 @@ impl StoredObjects for EmptyNamespace {
     }
 
     async fn identity(&self, _: &str) -> Result<Option<ClusterIdentity>, InjectionRefusal> {
-        Ok(None)
+        Ok(self.identity.clone())
     }
 }
 

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::base::{HasReason, Reason};
+use crate::cluster::Cluster;
 use crate::inject;
 use crate::inject::{AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRequest, PlanResult, claim_retention};
 use crate::kubernetes::{CLUSTER_ANNOTATION, annotation, object_name};
@@ -52,6 +53,12 @@ pub fn plan_managed(request: &AdmissionRequest, cluster: SettingsResult, config:
         variables::check_tokens([old, template], &cluster, pool, namespace)?;
     }
     Ok(InjectionPlan { operations, warnings })
+}
+
+/// Whether the stored StatefulSet has no PVCs, which a `formed` cluster needs. It must stay changeable all the same.
+pub(crate) fn has_run_without_claims(request: &AdmissionRequest, formed: &Cluster, config: &InjectionConfig) -> bool {
+    let stored = inject::stateful_set_warnings(&request.old_object, &request.namespace, formed, config);
+    stored.is_err_and(|refusal| refusal.reason() == Reason::DiskEphemeral)
 }
 
 /// Turns the refusal of a StatefulSet in a dry run into a warning. The same commit may change the settings, and Flux

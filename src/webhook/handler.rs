@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::base::network::{ConnectionLimits, HttpCaller, HttpResponse, READ_TIMEOUT, RateLimiter};
-use crate::base::{HasReason, Reason, error_chain, lock, steady_now};
+use crate::base::{HasReason, error_chain, lock, steady_now};
 use crate::cluster::Cluster;
 use crate::health::METRICS_CONTENT_TYPE;
 use crate::inject::{AdmissionRequest, InjectionConfig, InjectionPlan, InjectionRequest, PlanResult};
@@ -325,9 +325,7 @@ impl Webhook {
                 Err(_) if !request.old_object.is_null() => marked.set_formed(),
                 Err(refusal) => return Err(refusal),
             }
-            // A cluster that was admitted without PVCs must stay changeable after it has formed.
-            let stored = inject::stateful_set_warnings(&request.old_object, namespace, &marked, &config);
-            if !stored.is_err_and(|refusal| refusal.reason() == Reason::DiskEphemeral) {
+            if !validation::has_run_without_claims(request, &marked, &config) {
                 *cluster = Arc::new(marked);
             }
         }

@@ -10,6 +10,7 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- end }}
   {{- $settings := deepCopy .Values.settings }}
   {{- $_ := set $settings "listeners" (include "kraftlet.kafka.listeners" . | fromJsonArray) }}
+  {{- include "kraftlet.kafka.addTeams" (dict "settings" $settings "teams" (deepCopy (.Values.teams | default dict))) }}
   {{- include "kraftlet.kafka.checkTopicConfigs" $settings }}
   {{- include "kraftlet.kafka.removeNulls" $settings }}
   {{- $settings = merge $settings (fromYaml "{certificates: {node: {}}, quorum: {type: dynamic}}") }}

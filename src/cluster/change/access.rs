@@ -64,7 +64,7 @@ fn closed(update: SettingsUpdate<'_>) -> Option<Finding> {
     }
 
     let [old, new] = [before, now].map(|cluster| resources_with_acls(cluster, |_| true));
-    let (kind, pattern) = first_uncovered(&new, &old)?;
+    let (kind, pattern) = *uncovered(&new, &old).first()?;
     let message = format!(
         "clients.allow: with {ALLOW_EVERYONE_KEY}, the first right for the {kind} {pattern:?} locks out all clients \
          without one. Check that each of its clients has an entry or an ACL"
@@ -72,15 +72,20 @@ fn closed(update: SettingsUpdate<'_>) -> Option<Finding> {
     Some(Finding::refusal(Reason::OtherClientsAffected, message))
 }
 
-fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
+/// The resources that lose their last ACL while Kafka admits everybody to such a resource.
+pub(crate) fn opened_resources(update: SettingsUpdate<'_>) -> Vec<Resources<'_>> {
     let SettingsUpdate { before, now, .. } = update;
     if !is_open(update, now) {
-        return None;
+        return Vec::new();
     }
 
     let mut remaining = resources_with_acls(now, |_| true);
     remaining.extend(resources_with_acls(before, |entry| entry.keeps_acls));
-    let (kind, pattern) = first_uncovered(&resources_with_acls(before, |_| true), &remaining)?;
+    uncovered(&resources_with_acls(before, |_| true), &remaining)
+}
+
+fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
+    let (kind, pattern) = *opened_resources(update).first()?;
     let message = format!(
         "clients.allow: with {ALLOW_EVERYONE_KEY}, the removal of its last ACL opens the {kind} {pattern:?} to all. It stays \
          closed until you add the approval that `kubectl kraftlet status` prints"
@@ -113,9 +118,9 @@ fn resources_with_acls(cluster: &Cluster, counts: fn(&RightEntry) -> bool) -> BT
     }
     for (right, _) in cluster.rights.entries.iter().filter(|(_, entry)| counts(entry)) {
         let kinds: &[&str] = match right.kind {
-            RightKind::Produce | RightKind::Consume | RightKind::Manage => &["topic"],
-            RightKind::Group => &["group"],
-            RightKind::TransactionalId => &["transactional id"],
+            RightKind::Produce | RightKind::Write | RightKind::Consume | RightKind::Manage => &["topic"],
+            RightKind::Group | RightKind::DeleteGroup => &["group"],
+            RightKind::TransactionalId => &["transactionalId"],
             RightKind::Observe => &["topic", "group", "cluster"],
         };
         resources.extend(kinds.iter().map(|kind| (*kind, right.pattern.as_str())));
@@ -123,11 +128,12 @@ fn resources_with_acls(cluster: &Cluster, counts: fn(&RightEntry) -> bool) -> BT
     resources
 }
 
-fn first_uncovered<'a>(resources: &BTreeSet<Resources<'a>>, others: &BTreeSet<Resources<'a>>) -> Option<Resources<'a>> {
+fn uncovered<'a>(resources: &BTreeSet<Resources<'a>>, others: &BTreeSet<Resources<'a>>) -> Vec<Resources<'a>> {
     let prefixes =
         BTreeSet::from_iter(others.iter().filter_map(|(kind, pattern)| Some((*kind, pattern.strip_suffix('*')?))));
-    resources.difference(others).copied().find(|(kind, pattern)| {
+    let is_uncovered = |(kind, pattern): &Resources<'_>| {
         let mut starts = (0..=pattern.len()).filter_map(|end| pattern.get(..end));
         !starts.any(|start| prefixes.contains(&(*kind, start)))
-    })
+    };
+    resources.difference(others).copied().filter(is_uncovered).collect()
 }

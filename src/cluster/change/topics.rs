@@ -57,14 +57,14 @@ fn refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     changed_entries(before, now).filter_map(refusal).collect()
 }
 
-pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
+/// The changes of entries that need an approval, each with its problem.
+pub(crate) fn held_topic_changes(update: SettingsUpdate<'_>) -> Vec<(HeldChange, Finding)> {
     let SettingsUpdate { before, now, .. } = update;
     let brokers = now.pools.iter().filter(|pool| pool.roles.is_broker());
     let mut defaults = Vec::from_iter(brokers.map(|pool| pool_retention(now, pool, update.variables_of(pool))));
     defaults.dedup();
 
-    let mut deletions = Vec::new();
-    let mut ineffective = Vec::new();
+    let mut changes = Vec::new();
     for (old, new) in changed_entries(Some(before), now) {
         let Some(old) = old.map(|old| &old.settings) else { continue };
         let new = &new.settings;
@@ -72,16 +72,30 @@ pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
         if let Some(held) = change.held() {
             let steps = describe_topic_change(&held, &defaults);
             let problem = format!("topics: {}: the change of {steps} deletes records", new.name);
-            deletions.extend(with_approval(update, Reason::RetentionDropped, &problem, &held));
+            changes.push((held, Finding::warning(Reason::RetentionDropped, problem)));
         }
         if let Some((from, to)) = old.partitions.zip(new.partitions).filter(|(from, to)| from < to)
             && let Some(held) = change.held_partitions(usize::try_from(from).unwrap_or_default(), to)
         {
             let problem =
                 format!("topics: {}: if this compacted topic has records, more partitions move its keys", new.name);
-            deletions.extend(with_approval(update, Reason::ChangeNeedsCare, &problem, &held));
+            changes.push((held, needs_care(&problem)));
         }
+    }
+    changes
+}
 
+pub(super) fn check(update: SettingsUpdate<'_>) -> Vec<Finding> {
+    let SettingsUpdate { before, now, .. } = update;
+    let held = held_topic_changes(update).into_iter();
+    let deletions = Vec::from_iter(
+        held.flat_map(|(change, problem)| with_approval(update, problem.reason, &problem.message, &change)),
+    );
+
+    let mut ineffective = Vec::new();
+    for (old, new) in changed_entries(Some(before), now) {
+        let Some(old) = old.map(|old| &old.settings) else { continue };
+        let new = &new.settings;
         if new.partitions.zip(old.partitions).is_some_and(|(new, old)| new < old) {
             ineffective.push(without_effect(&format!("topics: {}: an existing topic keeps its partitions", new.name)));
         }

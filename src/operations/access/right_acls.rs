@@ -23,11 +23,13 @@ const RECORD_PREFIX: &str = "kraftlet:";
 /// `Resource.CLUSTER_NAME`.
 const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// The first four kinds have the ACLs that `kafka-acls.sh` creates for `--producer` and `--consumer`.
+/// `produce`, `consume`, `groups` and `transactionalIds` have the ACLs that `kafka-acls.sh` creates for `--producer` and `--consumer`.
 pub(super) fn acls_of(right: &ClientRight) -> impl Iterator<Item = Acl<'_>> {
     use {AclOperation as Operation, AclResourceType as Type};
     let by_type: &[(Type, &[Operation])] = match right.kind {
         RightKind::Produce => &[(Type::TOPIC, &[Operation::WRITE, Operation::DESCRIBE, Operation::CREATE])],
+        RightKind::Write => &[(Type::TOPIC, &[Operation::WRITE, Operation::DESCRIBE])],
+        RightKind::DeleteGroup => &[(Type::GROUP, &[Operation::DELETE])],
         RightKind::Consume => &[(Type::TOPIC, &[Operation::READ, Operation::DESCRIBE])],
         RightKind::Group => &[(Type::GROUP, &[Operation::READ])],
         RightKind::TransactionalId => &[(Type::TRANSACTIONAL_ID, &[Operation::WRITE, Operation::DESCRIBE])],

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::reporting::pluralize;
+use crate::base::reporting::{named, pluralize};
 use crate::cluster::{ClientRight, ClientRights};
 use crate::kafka::{Acl, AclResource};
 use crate::operations::access::right_acls::{RECORDS, RecordKind, acls_of, defeats, parse_record};
@@ -25,12 +25,12 @@ pub(crate) struct RightsPlan<'a> {
     pub new_records: Vec<RightRecord<'a>>,
     pub new_acls: Vec<Acl<'a>>,
     pub withdrawals: Vec<Withdrawal<'a>>,
-    /// The indexes of the entries that lack something.
-    incomplete_entries: BTreeSet<usize>,
-    /// Those whose removal would delete ACLs that were made by hand.
-    pub taking_over: BTreeSet<usize>,
+    /// The principals that lack something.
+    incomplete_entries: BTreeSet<&'a str>,
+    /// Those with an entry whose removal would delete ACLs that were made by hand.
+    pub taking_over: BTreeSet<&'a str>,
     /// Those with a right that a DENY defeats.
-    pub denied: BTreeSet<usize>,
+    pub denied: BTreeSet<&'a str>,
 }
 
 /// The ACLs and then the records of a few rights. The next plan repeats each deletion that still has its record, so a
@@ -105,13 +105,13 @@ impl<'a> RightsObservation<'a> {
             plan.new_records.extend(is_new.then_some((RecordKind::Granted, right)));
 
             if is_new || self.has_acl(right, |wanted| !wanted.exists) {
-                plan.incomplete_entries.insert(entry.index);
+                plan.incomplete_entries.insert(&right.principal);
             }
             if takes_over || self.wanted_records.contains(&(RecordKind::TakenOver, right)) {
-                plan.taking_over.insert(entry.index);
+                plan.taking_over.insert(&right.principal);
             }
             if self.has_acl(right, |wanted| wanted.is_denied) {
-                plan.denied.insert(entry.index);
+                plan.denied.insert(&right.principal);
             }
         }
 
@@ -148,7 +148,7 @@ impl RightsPlan<'_> {
     /// What is to be done; `None` if nothing.
     pub(crate) fn summary(&self) -> Option<String> {
         let mut parts = Vec::new();
-        parts.extend(name_entries(&self.incomplete_entries).map(|entries| format!("grant the rights of {entries}")));
+        parts.extend(name_principals(&self.incomplete_entries).map(|entries| format!("grant the rights of {entries}")));
         if self.new_records.iter().any(|(kind, _)| *kind == RecordKind::TakenOver) {
             parts.push("take over ACLs that were made by hand".to_owned());
         }
@@ -166,12 +166,10 @@ impl RightsPlan<'_> {
     }
 }
 
-/// `None` if there are none. Every pod can read the status, so its messages name no principal and no topic.
-pub(crate) fn name_entries(indexes: &BTreeSet<usize>) -> Option<String> {
-    let named = Vec::from_iter(indexes.iter().take(MAX_NAMED_ENTRIES).map(usize::to_string)).join(", ");
-    let others = indexes.len().saturating_sub(MAX_NAMED_ENTRIES);
-    let others = if others > 0 { format!(" and {others} more") } else { String::new() };
-    (!indexes.is_empty()).then(|| format!("clients.allow[{named}]{others}"))
+/// `None` if there are none.
+pub(crate) fn name_principals(principals: &BTreeSet<&str>) -> Option<String> {
+    let names = Vec::from_iter(principals.iter().take(MAX_NAMED_ENTRIES).copied()).join(", ");
+    (!principals.is_empty()).then(|| named(&pluralize(principals.len(), "principal"), names))
 }
 
 #[cfg(test)]
@@ -194,17 +192,15 @@ mod tests {
             RightKind::TransactionalId,
             RightKind::Manage,
             RightKind::Observe,
+            RightKind::Write,
+            RightKind::DeleteGroup,
         ];
         let right = ("User:[ab]", select(kinds), r"a|a\*|\*").prop_map(|(principal, kind, pattern)| ClientRight {
             principal,
             kind,
             pattern,
         });
-        let entries = prop::collection::btree_map(
-            right,
-            (0..9_usize).prop_map(|index| RightEntry { index, keeps_acls: false }),
-            0..8,
-        );
+        let entries = prop::collection::btree_map(right, Just(RightEntry { keeps_acls: false }), 0..8);
         entries.prop_map(|entries| ClientRights { entries, has_derived_principals: false })
     }
 
@@ -221,10 +217,10 @@ mod tests {
         records.iter().map(|(kind, right)| leaked(record_acl(*kind, &record_principal(right)))).collect()
     }
 
-    fn taking_over(kafka: &Acls, wanted: &ClientRights) -> BTreeSet<usize> {
+    fn taking_over(kafka: &Acls, wanted: &ClientRights) -> BTreeSet<String> {
         let mut observation = RightsObservation::new(wanted);
         kafka.iter().for_each(|acl| observation.add(*acl));
-        observation.plan().taking_over
+        observation.plan().taking_over.into_iter().map(str::to_owned).collect()
     }
 
     /// Makes at most `limit` writes, and returns their number.
@@ -249,7 +245,7 @@ mod tests {
         let entry = |index| {
             let right =
                 ClientRight { principal: format!("User:{index}"), kind: RightKind::Produce, pattern: "a".to_owned() };
-            (right, RightEntry { index, keeps_acls: false })
+            (right, RightEntry { keeps_acls: false })
         };
         let mut kafka = Acls::new();
         apply(
@@ -300,7 +296,7 @@ mod tests {
             let by_hand: Acls = rights.entries.keys().flat_map(acls_of).map(leaked).collect();
             let mut kafka = by_hand.clone();
             apply(&mut kafka, &rights, usize::MAX);
-            prop_assert_eq!(taking_over(&kafka, &rights), rights.entries.values().map(|entry| entry.index).collect());
+            prop_assert_eq!(taking_over(&kafka, &rights), rights.entries.keys().map(|right| right.principal.clone()).collect());
 
             rights.entries.values_mut().for_each(|entry| entry.keeps_acls = true);
             apply(&mut kafka, &rights, usize::MAX);

@@ -35,7 +35,7 @@ pub(crate) fn rights_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> Opti
     let mut lines = format!("clients.allow: {}, {state}\n", pluralize(count, "right"));
     if let Some(entries) = present.iter().find_map(|rights| rights.taken_over.as_ref()) {
         lines += &format!(
-            "{entries}: ACLs that were made by hand are taken over, and a revert deletes them; to give them back, set keepAcls\n"
+            "clients.allow: the ACLs that were made by hand for {entries} are taken over, and a revert deletes them; to give them back, set keepAcls\n"
         );
     }
     Some(lines)

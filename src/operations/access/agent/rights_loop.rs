@@ -20,7 +20,7 @@ use crate::operations::access::agent::closing::DefaultAccess;
 use crate::operations::access::agent::{closing, topic_wait};
 use crate::operations::access::closed_resources::ClosedResources;
 use crate::operations::access::right_acls::{RecordKind, record_acl, record_principal};
-use crate::operations::access::rights_plan::{RightRecord, RightsObservation, RightsPlan, name_entries};
+use crate::operations::access::rights_plan::{RightRecord, RightsObservation, RightsPlan, name_principals};
 use crate::pki::Fingerprint;
 
 enum RoundResult {
@@ -117,7 +117,7 @@ async fn run_round(context: &SidecarContext, rights: &ClientRights, revision: Fi
     };
 
     let mut plan = observation.plan();
-    let taken_over = name_entries(&plan.taking_over).map(BoundedText::new);
+    let taken_over = name_principals(&plan.taking_over).map(BoundedText::new);
     update_snapshot(context, |rights| rights.taken_over = taken_over);
 
     let mut result = if topic_wait::must_wait(context, &mut connection, &mut plan).await {
@@ -180,7 +180,7 @@ async fn change(
     revision: Fingerprint,
 ) -> RoundResult {
     let Some(summary) = plan.summary() else {
-        return name_entries(&plan.denied).map_or(RoundResult::InForce, RoundResult::Denied);
+        return name_principals(&plan.denied).map_or(RoundResult::InForce, RoundResult::Denied);
     };
 
     let snapshot = context.publisher.latest();
