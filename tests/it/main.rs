@@ -57,6 +57,8 @@ mod life;
 #[cfg(test)]
 mod manifest_checks;
 #[cfg(test)]
+mod diff;
+#[cfg(test)]
 mod webhook;
 #[cfg(test)]
 mod disruptions;

@@ -118,6 +118,13 @@ fn chart_has_the_schema_of_the_reference() {
     let found = fs::read_to_string(file).unwrap();
     let mut schema: Value = serde_json::from_str(&found).unwrap();
     let required = ["kafkaVersion", "listeners"];
+    let lists = json!({
+        "topics": keys["topics"], "allow": definitions["ClientSettings"]["properties"]["allow"], "approvals": keys["approvals"],
+    });
+    let team = json!({"type": ["object", "null"], "additionalProperties": false, "properties": lists});
+    // With --reuse-values, Helm drops a null before the chart sees it, and restores the former team.
+    let team = json!({"if": {"const": false}, "else": team});
+    schema["properties"]["teams"] = json!({"type": ["object", "null"], "additionalProperties": team});
     schema["properties"]["settings"] =
         json!({"type": "object", "additionalProperties": false, "required": required, "properties": keys});
     schema["$defs"] = definitions;

@@ -446,7 +446,7 @@ async fn right_that_matches_no_client_gets_a_warning() {
         ("principal: 'User:CN=a', groups: ['a,b']", "", true),
     ] {
         let warnings = commit(more, &format!("{more}clients: {{allow: [{{{entry}}}]}}")).await.unwrap().concat();
-        assert_eq!(warnings.contains("clients.allow[0]"), want, "{entry}: {warnings}");
+        assert_eq!(warnings.contains("clients.allow: the entry of the principal (User:"), want, "{entry}: {warnings}");
     }
 }
 

@@ -127,8 +127,14 @@ scramUsers[].name: [second]
 iterations: [8192]
 scramSecret: [kafka-users]
 scramUsersFolder: [/etc/users]
-topics: [[{name: declared}], [{name: declared, partitions: 2, config: {retention.ms: 2592000000}}], [{name: "a b"}]]
+topics: [[{name: declared}], [{name: declared, partitions: 2, config: {retention.ms: 2592000000}}], [{name: "a b"}],
+  [{name: declared, config: {retention.ms: 3600000}}]]
 approvals: [[{resource: topic/declared, from: {partitions: "1"}, to: {partitions: "2"}, expires: "2020-01-01"}]]
+teams:
+- {search: {topics: [{name: queries}], allow: [{principal: "User:CN=search", produce: [queries]}]}}
+- {search: {topics: [{name: queries, config: {retention.ms: 3600000}}]}, billing: {topics: [{name: invoices, partitions: 0}]}}
+- {search: {approvals: [{resource: topic/queries, from: {retention.ms: default}, to: {retention.ms: "3600000"}, expires: "2020-01-01"}]}}
+- {search: {topics: [{name: queries}]}, billing: {topics: [{name: queries}]}}
 superUsers: [["User:CN=admin"], [CN=admin]]
 allow[]: [{namespace: shop, serviceAccount: audit}]
 allow[].namespace: [billing]

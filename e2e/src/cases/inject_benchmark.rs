@@ -1,6 +1,7 @@
-//! Whether the time of `kraftlet inject` grows in proportion to its input. The ratio needs no optimised binary.
+//! Whether the times of `kraftlet inject` and `kraftlet diff` grow in proportion to their inputs. The ratios need no optimised binary.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::Result;
 use kraftlet::base::yaml;
@@ -20,7 +21,7 @@ const CLUSTERS: usize = 25;
 type InputShape = fn(&[Value], usize) -> String;
 
 pub(crate) fn cases() -> Vec<TestCase> {
-    vec![TestCase::benchmark("bench/inject", linearity)]
+    vec![TestCase::benchmark("bench/inject", linearity), TestCase::benchmark("bench/diff", diff)]
 }
 
 fn linearity(context: &CaseContext<'_>) -> Result<()> {
@@ -44,17 +45,51 @@ fn linearity(context: &CaseContext<'_>) -> Result<()> {
     bench::report(context, &figures)
 }
 
-/// The least of three runs. No other case runs, so the time of all children of this process is that of `inject`.
+/// Each topic gets a longer retention, and each client a further group.
+fn diff(context: &CaseContext<'_>) -> Result<()> {
+    let example = repository().join("manifests/examples/combined");
+    let settings = fs::read_to_string(example.join("settings.yaml"))?;
+    let workloads = fs::read_to_string(example.join("kafka.yaml"))?;
+    let seconds = |topics: usize| {
+        let mut command = Command::new(context.testbed.release_binary()?);
+        command.arg("diff");
+        for version in [1_u64, 2] {
+            let retention = version * 2_592_000_000;
+            let topic =
+                |number| json!({"name": format!("shop.orders.{number}"), "config": {"retention.ms": retention}});
+            let client = |number| {
+                let groups = Vec::from_iter((0..version).map(|group| format!("app-{number}-{group}")));
+                json!({"principal": format!("User:CN=app-{number}"), "consume": [format!("shop.orders.{number}")], "groups": groups})
+            };
+            let entries = json!(Vec::from_iter((0..topics).map(topic)));
+            let clients = json!({"allow": Vec::from_iter((0..topics / 3).map(client))});
+            let file = context.folder.join(format!("{version}.yaml"));
+            fs::write(&file, format!("{settings}    topics: {entries}\n    clients: {clients}\n---\n{workloads}"))?;
+            command.arg(file);
+        }
+        least_cpu_seconds(&mut command)
+    };
+
+    let [small, medium, large] = [seconds(15)?, seconds(300)?, seconds(1200)?];
+    context.report(&format!(
+        "15, 300 and 1,200 topics, a client for every three: {small:.3}, {medium:.3} and {large:.3} s\n"
+    ));
+    bench::report(context, &[BenchmarkFigure::at_most("CPU time for four times the input", large / medium, 4.5, 8.0)])
+}
+
 fn cpu_seconds(context: &CaseContext<'_>, input: &str) -> Result<f64> {
     let file = context.folder.join("input.yaml");
     fs::write(&file, input)?;
-    let mut command = context.testbed.programs()?.command(&["inject", "-f"]);
-    command.arg(file);
+    least_cpu_seconds(context.testbed.programs()?.command(&["inject", "-f"]).arg(file))
+}
+
+/// The least of three runs. No other case runs, so the time of all children of this process is that of the command.
+fn least_cpu_seconds(command: &mut Command) -> Result<f64> {
     let of_children = || getrusage(UsageWho::RUSAGE_CHILDREN).map(|usage| usage.user_time() + usage.system_time());
     let mut least = f64::INFINITY;
     for _ in 0..3 {
         let before = of_children()?;
-        output_of(&mut command)?;
+        output_of(command)?;
         least = least.min((of_children()? - before).num_microseconds() as f64 / 1e6);
     }
     Ok(least)

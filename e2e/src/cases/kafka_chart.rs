@@ -42,6 +42,16 @@ const REFUSED: &[(&str, &str)] = &[
         "log.flush.interval.messages",
     ),
     ("external: {listener: OUTSIDE}", "external.listener is OUTSIDE"),
+    ("teams: {a: {topic: []}}", "topic"),
+    (
+        "teams: {a: {topics: [{name: x.y}]}, b: {topics: [{name: x_y}]}}",
+        "topic x_y is listed in both teams.a and teams.b",
+    ),
+    (
+        "settings: {clients: {allow: [{namespace: x, serviceAccount: z}]}}\nteams: {a: {allow: [{namespace: x, serviceAccount: z}]}}",
+        "service account x/z is listed in both settings and teams.a",
+    ),
+    ("settings: {topics: [{name: a, config: {cleanup.policy: compact,delete}}]}", "quote that value"),
     ("podLabels: {app: other}", "podLabels.app has no effect"),
     ("podAnnotations: {kraftlet.dev/cluster: other}", "podAnnotations.kraftlet.dev/cluster has no effect"),
     (
@@ -53,6 +63,7 @@ const REFUSED: &[(&str, &str)] = &[
 /// Values beside the dedicated pools, and whether they restart the controllers and the brokers.
 const CHANGES: &[(&str, [bool; 2])] = &[
     ("]\nreplicas: 5", [false, false]),
+    ("]\nteams: {a: {topics: [{name: a}], allow: [{namespace: a, serviceAccount: b}]}, b: null}", [false, false]),
     ("]\nreplicas: 2", [true, true]),
     (", {name: more, roles: [broker], nodeIds: {first: 2000}}]", [false, false]),
     (", {name: more, roles: [controller], nodeIds: {first: 2000}}]", [true, true]),

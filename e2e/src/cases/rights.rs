@@ -60,14 +60,35 @@ fn one_node(context: &CaseContext<'_>, release: &str) -> Result<()> {
     expect_acls(context, &cluster, "kraftlet:", 0)?;
     context.verify("the ACLs of another principal stay", acls_of(&cluster, "User:oracle")? == by_hand)?;
 
+    narrow_and_widen(context, &cluster)?;
     take_over_and_give_back(context, &cluster)?;
     context.verify("the ACLs that were given back stay", acls_of(&cluster, "User:oracle")? == by_hand)
+}
+
+/// `createTopics` and `deleteGroups` each change one ACL.
+fn narrow_and_widen(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let listed = |entry: &str| {
+        measure(
+            context,
+            cluster,
+            &format!("{{principal: 'User:shop', produce: [a], groups: [b]{entry}}}"),
+            "the entry is applied",
+        )?;
+        run_tools(context, cluster, "kafka acls --list --principal User:shop")
+    };
+    for (keys, want) in [("", [true, false]), (", createTopics: false, deleteGroups: true", [false, true])] {
+        let acls = listed(keys)?;
+        let found = ["CREATE", "DELETE", "WRITE"].map(|operation| acls.contains(&format!("operation={operation}")));
+        context.verify_observed(&format!("Create and Delete are {want:?}"), found == [want[0], want[1], true], acls)?;
+    }
+    allow(cluster, "")?;
+    expect_acls(context, cluster, "User:shop", 0)
 }
 
 fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     run_tools(context, cluster, "kafka acls --add --deny-principal 'User:*' --operation Write --topic orders")?;
     allow(cluster, "{principal: 'User:oracle', produce: [orders]}")?;
-    expect_status(context, cluster, "not all in force: an ACL with DENY defeats a right of clients.allow[0]")?;
+    expect_status(context, cluster, "not all in force: an ACL with DENY defeats a right of 1 principal (User:oracle)")?;
 
     run_tools(
         context,
@@ -75,8 +96,8 @@ fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> 
         "kafka acls --remove --force --deny-principal 'User:*' --operation Write --topic orders",
     )?;
     allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop]}")?;
-    expect_status(context, cluster, "clients.allow[0]: ACLs that were made by hand are taken over")?;
-    expect_status(context, cluster, "granted, but clients.allow[0] has a principal that no listener gives")?;
+    expect_status(context, cluster, "ACLs that were made by hand for 1 principal (User:oracle) are taken over")?;
+    expect_status(context, cluster, "the entry of the principal (User:oracle) has a principal that no listener gives")?;
 
     allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop], keepAcls: true}")?;
     expect_acls(context, cluster, "kraftlet:", 0)?;
@@ -123,7 +144,7 @@ fn older_settings(context: &CaseContext<'_>) -> Result<()> {
     let leader = cluster.pod_of(leader.try_into()?)?;
     cluster.node_mut(&leader)?.sidecar.stop()?;
     cluster.start_sidecar_with(&leader, &older)?;
-    let waits = "waits to grant the rights of clients.allow[0], and withdraw 1 right: only 1 of 3 voters";
+    let waits = "), and withdraw 1 right: only 1 of 3 voters";
     context.eventually(waits, || cluster.node(&leader)?.agent()?.check_response_contains("/v1/status", waits))?;
     context.verify("the newer rights stay", acls_of(&cluster, "User:shop")?.len() == 1)?;
     // A revert has the same rights as the older mount, and takes effect.

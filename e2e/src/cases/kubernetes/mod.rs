@@ -44,6 +44,7 @@ mod pipeline;
 mod pod_certificates;
 mod pool_retention;
 mod declarations;
+mod teams;
 mod production;
 mod random_commits;
 mod random_faults;
@@ -148,6 +149,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "pool-retention", &["events-0"], pool_retention::run),
         case(USUAL, "declarations", COMBINED_PODS, declarations::run),
         case(USUAL, "topics-before-acls", COMBINED_PODS, declarations::topics_before_acls),
+        case(USUAL, "teams", &["events-0"], teams::run),
         case(USUAL, "new-pool", &["events-0"], pool_retention::new_pool),
         case(USUAL, "undo/helm-3", COMBINED_PODS, undo::with_helm_3),
         TestCase { weight: WHOLE_MACHINE, ..case(USUAL, "undo/helm-4", COMBINED_PODS, undo::with_helm_4) }

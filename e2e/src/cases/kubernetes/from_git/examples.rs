@@ -203,7 +203,7 @@ fn applied_objects(kafka: &KafkaPods<'_>) -> Result<String> {
 pub(super) fn check_before_merge<C: Controllers>(delivery: &RealDelivery<'_, '_, C>) -> Result<()> {
     let kafka = &*delivery.kafka;
     let reader = PageReader::new(kafka)?;
-    let guide = read_page("deploy-from-git.md#Check a commit before the merge")?;
+    let guide = read_page("deploy-from-git.md#Check against the cluster")?;
     let command = code_blocks(&guide).first().context("the section has no command")?.code.trim();
     let before = applied_objects(kafka)?;
 

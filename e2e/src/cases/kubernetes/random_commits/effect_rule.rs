@@ -8,7 +8,8 @@ use crate::cases::kubernetes::random_commits::commit::ValueChange;
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, SETTINGS, items, text};
 
 /// Running agents and the signer read these from the ConfigMap, or they say what a later start may do.
-const NEEDS_NO_RESTART: [&str; 9] = [
+const NEEDS_NO_RESTART: [&str; 10] = [
+    "/teams",
     "/settings/approvals",
     "/settings/clients",
     "/settings/consumerLagMetrics",

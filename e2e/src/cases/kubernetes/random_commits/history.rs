@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::cases::kubernetes::from_git::DeliveryTool;
 use crate::cases::kubernetes::random_commits::commit::{Commit, ValueChange};
-use crate::cases::kubernetes::random_commits::effect_rule;
 use crate::cases::kubernetes::random_commits::objects::{ReleaseObjects, SETTINGS, contains, nodes};
 use crate::cases::kubernetes::random_commits::release::{ChartRelease, ToolResult};
 use crate::cases::kubernetes::random_commits::serving_rule::Attempt;
+use crate::cases::kubernetes::random_commits::{diff_rule, effect_rule};
 use crate::wait;
 
 pub(super) struct CommitHistory<'a, 'b> {
@@ -46,6 +46,7 @@ pub(super) enum CommitOutcome {
 pub(super) const SERVING_RULE: &str = "a needed node has lost something";
 pub(super) const EFFECT_RULE: &str = "a change is ignored";
 pub(super) const REVERT_RULE: &str = "a revert does not restore the objects";
+const DIFF_RULE: &str = "diff and the webhook differ";
 const ROLLBACK_RULE: &str = "a rollback leaves the release unusable";
 
 /// Helm keeps ten revisions, and the rollback adds one.
@@ -113,6 +114,9 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
             outcome = CommitOutcome::AppliedAfterDrain;
             result = self.attempts_after_drain(&rendered)?;
             messages += &result.messages;
+        }
+        if !is_interrupted(&result) && !waits_for_drain(&result) {
+            diff_rule::check(&self.release, [&self.rendered, &rendered], &result).context(DIFF_RULE)?;
         }
         if result.is_applied {
             self.check_effects(commit, &good_values, &rendered, &messages).context(EFFECT_RULE)?;

@@ -7,6 +7,7 @@
 //! 2. Each changed key takes effect, or is named in a warning or a refusal (`effect_rule`).
 //! 3. After the revert of a refused commit, the objects are as before (`history`).
 //! 4. After `helm rollback`, the next upgrade works. After a refused one, one command restores the objects (`history`).
+//! 5. `kraftlet diff` gives the refusals of the webhook, apart from those that need a cluster (`diff_rule`).
 //!
 //! `life` adds the steps that are no commits, with rules of their own.
 
@@ -18,6 +19,7 @@ mod serving_rule;
 mod effect_rule;
 mod agents;
 mod release;
+mod diff_rule;
 mod history;
 mod known_commits;
 mod known_rollbacks;
