@@ -61,6 +61,7 @@ fn every_block_of_commands_is_run_or_has_a_reason() {
         include_str!("../../e2e/src/cases/kubernetes/from_git/examples.rs"),
         include_str!("../../e2e/src/cases/kubernetes/host_ip.rs"),
         include_str!("../../e2e/src/cases/kubernetes/undo.rs"),
+        include_str!("../../e2e/src/cases/kubernetes/teams.rs"),
         include_str!("../../e2e/src/cases/everyday_commands.rs"),
         include_str!("../../e2e/src/cases/sasl/guide.rs"),
         include_str!("../../e2e/src/cases/kubernetes/upgrade.rs")
