@@ -32,9 +32,9 @@ struct AllowedAccount {
 }
 
 impl ClientPolicy {
-    /// Each as `namespace/name`.
-    pub(crate) fn service_accounts(&self) -> impl Iterator<Item = String> {
-        self.allowed.keys().map(|(namespace, account)| format!("{namespace}/{account}"))
+    /// The namespace and the service account of each entry, and the common name if it sets one.
+    pub(crate) fn service_accounts(&self) -> impl Iterator<Item = (&String, &String, Option<&String>)> {
+        self.allowed.iter().map(|((namespace, account), entry)| (namespace, account, entry.common_name.as_ref()))
     }
 
     /// `None` if no entry has pods, and no listener would accept them.

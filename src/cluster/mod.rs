@@ -62,7 +62,7 @@ mod pool_size;
 mod change;
 
 pub use accepted_loss::AcceptedLoss;
-pub(crate) use access_rules::is_open_without_acls;
+pub(crate) use access_rules::{ALLOW_EVERYONE_KEY, is_open_without_acls};
 pub use access_rules::{LISTENER_FOR_OTHER_CAS, broker_lines, ineffective_right, super_user_certificates};
 pub use approvals::{Approval, Approvals, HeldChange};
 pub use broker_retention::{
@@ -78,7 +78,7 @@ pub(crate) use change::access::{makes_anonymous_a_super_user, opened_resources};
 pub use change::members::{check_voters, id_refusal};
 pub(crate) use change::records::{pool_properties, pool_retention, shorter_retention};
 pub use change::rules::{CHANGE_RULES, ChangeKind, ChangeRule};
-pub(crate) use change::rules::{changed_settings, changed_staged_key};
+pub(crate) use change::rules::{changed_staged_key, values_at};
 pub use change::topics::check_entries;
 pub(crate) use change::topics::held_topic_changes;
 pub use change::update::SettingsUpdate;

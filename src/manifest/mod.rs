@@ -16,4 +16,4 @@ pub(crate) use kafka_container::KafkaContainer;
 pub use pod_patch::{PatchOperation, apply_patch};
 pub(crate) use pod_patch::{PodPatch, escaped, unescaped};
 pub use refusal::InjectionRefusal;
-pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text};
+pub use stored_settings::{SettingsResult, parse_settings, settings_missing, settings_text, settings_value};

@@ -24,6 +24,11 @@ pub fn settings_text(config_map: &Value) -> Option<&str> {
     config_map.get("data").and_then(|data| text(data, SETTINGS_KEY))
 }
 
+/// The settings as they are written, without defaults.
+pub fn settings_value(config_map: &Value) -> Option<Value> {
+    Some(cluster::parse_settings_tree(settings_text(config_map)?.as_bytes()).ok()?.value())
+}
+
 pub fn parse_settings(config_map: &Value) -> SettingsResult {
     let name = object_name(config_map);
     let Some(yaml) = settings_text(config_map) else {

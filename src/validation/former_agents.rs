@@ -1,8 +1,10 @@
 //! The agents of 0.10.0 hold nothing back. Until their pods have restarted, the webhook refuses what they would apply.
 
+use serde_json::Value;
+
 use crate::base::{Finding, Reason};
-use crate::cluster::{Cluster, RightKind};
-use crate::manifest::InjectionRefusal;
+use crate::cluster::{Cluster, values_at};
+use crate::manifest::{InjectionRefusal, settings_text, settings_value};
 use crate::workloads::Pod;
 
 /// One pod with such an agent for each role.
@@ -20,15 +22,16 @@ impl FormerAgents {
         matches!(warning.reason, Reason::RetentionDropped | Reason::ResourceOpenedToAll)
     }
 
-    /// The keys in these settings that 0.10.0 does not have.
-    pub(crate) fn unknown_keys(cluster: &Cluster) -> Vec<&'static str> {
-        let has_right = |kind| cluster.rights.entries.keys().any(|right| right.kind == kind);
-        let keys = [
-            ("approvals", !cluster.approvals.is_empty()),
-            ("createTopics", has_right(RightKind::Write)),
-            ("deleteGroups", has_right(RightKind::DeleteGroup)),
-        ];
-        keys.into_iter().filter(|(_, is_used)| *is_used).map(|(key, _)| key).collect()
+    /// A key that 0.10.0 does not have, and that only the second ConfigMap uses.
+    pub(crate) fn added_key([before, now]: [&Value; 2]) -> Option<&'static str> {
+        let has = |config_map: &Value, path: &str, key: &str| {
+            // Most settings need not be parsed again.
+            settings_text(config_map).is_some_and(|text| text.contains(key))
+                && settings_value(config_map)
+                    .is_some_and(|settings| !values_at(&settings, &format!("{path}{key}")).is_empty())
+        };
+        let keys = [("", "approvals"), ("clients.allow[].", "createTopics"), ("clients.allow[].", "deleteGroups")];
+        keys.into_iter().find(|(path, key)| has(now, path, key) && !has(before, path, key)).map(|(_, key)| key)
     }
 
     pub(crate) fn add(&mut self, pod: &Pod, cluster: &Cluster) {

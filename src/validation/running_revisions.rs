@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::base::{Finding, Reason};
 use crate::cluster;
 use crate::kubernetes::{REVISION_ANNOTATION, annotation_lists};
-use crate::manifest::settings_text;
+use crate::manifest::settings_value;
 use crate::workloads::Pod;
 
 /// The revisions of the settings with which a Kafka runs, each with one of its pods.
@@ -47,7 +47,6 @@ impl RunningRevisions {
 }
 
 pub(super) fn changed_staged_key(config_maps: [&Value; 2]) -> Option<&'static str> {
-    let [before, now] =
-        config_maps.map(|map| Some(cluster::parse_settings_tree(settings_text(map)?.as_bytes()).ok()?.value()));
+    let [before, now] = config_maps.map(settings_value);
     cluster::changed_staged_key(&before?, &now?)
 }

@@ -94,8 +94,7 @@ pub(crate) async fn review_change(
     if findings.iter().any(FormerAgents::may_apply) {
         stored.former_agents(before).await?.check(&findings)?;
     }
-    let former_keys = FormerAgents::unknown_keys(before);
-    if let Some(key) = FormerAgents::unknown_keys(now).into_iter().find(|key| !former_keys.contains(key)) {
+    if let Some(key) = FormerAgents::added_key(config_maps) {
         stored.former_agents(before).await?.check_key(key)?;
     }
     Ok(findings.iter().take(MAX_WARNINGS).map(Finding::with_reason).collect())

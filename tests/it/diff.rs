@@ -97,8 +97,16 @@ fn permissions_are_listed() {
             json!({"withdrawsAccess": true, "permissions": change(&["delete group g"], &["create topic a"])}),
         ),
         (&SHOP.replace("groups:", "keepAcls: true, groups:"), "", json!({})),
+        (SHOP, &SHOP.replace("[g]", "[g*]"), json!({"permissions": change(&["join group g*"], &[])})),
     ] {
         assert_eq!(summary(&report(before, after)), want, "{before} to {after}");
+    }
+
+    let account = "clients: {allow: [{namespace: a, serviceAccount: b}]}";
+    for (before, after) in
+        [("authorizer: none", ""), (OPEN, ""), (account, &account.replace("b}", "b, commonName: shop}"))]
+    {
+        assert!(report(before, after).withdraws_access, "{before} to {after}");
     }
 
     let opened = summary(&report(&format!("{OPEN}\n{SHOP}"), OPEN));
@@ -122,13 +130,18 @@ fn properties_and_pools_are_listed() {
             "properties: {all: {num.io.threads: 4}}",
             json!({"properties": property("num.io.threads", "4", false), "pools": pool(3, "manual")}),
         ),
-        ("consumerLagMetrics: true", json!({"otherSettings": ["consumerLagMetrics"]})),
+        (
+            "consumerLagMetrics: true",
+            json!({"otherSettings": [{"key": "consumerLagMetrics", "from": null, "to": "true"}]}),
+        ),
     ] {
         assert_eq!(summary(&report("", after)), want, "{after}");
     }
 
-    let larger = summary(&report("", "pools: [{statefulSet: events, roles: [broker, controller], replicas: 4}]"));
-    assert_eq!(larger["pools"], pool(4, "none"));
+    let running = manifests("", &Value::Null);
+    let stopped =
+        summary(&report_of(&running, &running.replace(r#""replicas":3,"selector""#, r#""replicas":0,"selector""#)));
+    assert_eq!(stopped["pools"], pool(0, "none"));
     let renamed = summary(&report("", "name: other"));
     assert_eq!((&renamed["refused"], &renamed["refusals"]), (&json!(true), &json!([{"reason": "ClusterIdChanged"}])));
 }
@@ -155,7 +168,7 @@ fn approval_of_a_pool_is_printed_only_from_its_real_values() {
 fn no_secret_is_printed() {
     let with = |password: &str| {
         let variable = json!({"env": [{"name": "KAFKA_MY_PASSWORD", "value": password}]});
-        manifests(&format!("properties: {{all: {{my.secret: {password}}}}}"), &variable)
+        manifests(&format!("properties: {{all: {{my.secret: {password}, my.api.key: {password}}}}}"), &variable)
     };
     let report = report_of(&with("hunter2"), &with("hunter3"));
     for output in [report.markdown(), json!(report).to_string()] {
@@ -174,6 +187,7 @@ fn exit_code_tells_whether_the_change_is_applied() {
         (manifests(DAY, &Value::Null), 64, "`a` changes: retention.ms from `30d` to `1d`"),
         (manifests("topics: [{name: 'a b'}]", &Value::Null), 64, "the name is invalid"),
         (manifests("topicz: []", &Value::Null), 64, "unknown key"),
+        (manifests(MONTH, &Value::Null).replace("kraftlet.dev/inject", "other"), 64, "a StatefulSet events with"),
         (String::new(), 64, "no ConfigMap has settings"),
     ] {
         fs::write(&after, content).unwrap();

@@ -278,17 +278,12 @@ impl SettingsUpdate<'_> {
 
 /// The first key that differs between two files of settings, among those that may need stages.
 pub(crate) fn changed_staged_key(before: &Value, now: &Value) -> Option<&'static str> {
-    changed_settings(before, now).find(|(_, kind)| *kind == ChangeKind::Stages).map(|(key, _)| key)
+    let mut keys = CHANGE_RULES.iter().filter(|rule| rule.kind == ChangeKind::Stages).flat_map(|rule| rule.keys);
+    keys.find(|key| values_at(before, key) != values_at(now, key)).copied()
 }
 
-/// The keys that differ between two files of settings.
-pub(crate) fn changed_settings(before: &Value, now: &Value) -> impl Iterator<Item = (&'static str, ChangeKind)> {
-    let keys = CHANGE_RULES.iter().flat_map(|rule| rule.keys.iter().map(|key| (*key, rule.kind)));
-    keys.filter(|(key, _)| values_at(before, key) != values_at(now, key))
-}
-
-/// `key` is one of [`ChangeRule::keys`].
-fn values_at<'a>(settings: &'a Value, key: &str) -> Vec<&'a Value> {
+/// `key` has the form of [`ChangeRule::keys`].
+pub(crate) fn values_at<'a>(settings: &'a Value, key: &str) -> Vec<&'a Value> {
     let mut values = vec![settings];
     for part in key.replace("[]", ".[]").split('.') {
         let parents = values.into_iter();

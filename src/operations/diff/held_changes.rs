@@ -100,9 +100,5 @@ fn pool_change(Versions { before, after, .. }: Versions<'_>, pool: &Pool) -> Opt
 }
 
 fn retention(version: &ClusterVersion, pool: &Pool) -> Retention {
-    cluster::pool_retention(
-        &version.cluster,
-        pool,
-        version.variables.get(&pool.stateful_set).map_or_default(Vec::as_slice),
-    )
+    cluster::broker_retention(&version.properties(pool))
 }

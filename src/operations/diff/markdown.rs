@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::cluster::readable_value;
+use crate::cluster::{UNKNOWN_VALUE, readable_value};
 use crate::operations::diff::report::{
     ClusterDiff, DiffReport, IrreversibleChange, PermissionDiff, PoolDiff, PropertyDiff, Restart, TopicAction,
     TopicDiff, ValueDiff,
@@ -22,7 +22,7 @@ fn cluster(diff: &ClusterDiff) -> String {
         section("Topics", diff.topics.iter().map(topic)),
         section("Permissions", diff.permissions.iter().map(permissions)),
         section("Properties", diff.properties.iter().map(property)),
-        section("Other settings", diff.other_settings.iter().map(code)),
+        section("Other settings", diff.other_settings.iter().map(step)),
         section("Pools", diff.pools.iter().map(pool)),
         section("Warnings", diff.warnings.iter().cloned()),
         section("Not known without the cluster", diff.unknown.iter().cloned()),
@@ -31,7 +31,7 @@ fn cluster(diff: &ClusterDiff) -> String {
     let place =
         if diff.namespace.is_empty() { String::new() } else { format!(" in namespace {}", code(&diff.namespace)) };
     let body = if sections.is_empty() { "\nNothing changes in Kafka.\n" } else { &sections };
-    format!("## Kafka cluster {}{place}\n{body}", code(&diff.name))
+    format!("## Kafka cluster {}{place}\n{body}", code(&diff.name)).replace(UNKNOWN_VALUE, "(valueFrom)")
 }
 
 /// Empty without items. The manifests may come from anybody, so no control character reaches a terminal.
@@ -76,8 +76,8 @@ fn property(PropertyDiff { value, live, pools }: &PropertyDiff) -> String {
 
 fn pool(PoolDiff { name, replicas_before, replicas_after, restart }: &PoolDiff) -> String {
     let verb = if replicas_after > replicas_before { "grows" } else { "shrinks" };
-    let size =
-        (replicas_before != replicas_after).then(|| format!("{verb} from {replicas_before} to {replicas_after} nodes"));
+    let size = (replicas_before != replicas_after)
+        .then(|| format!("{verb} from {replicas_before} to {replicas_after} running nodes"));
     let restart = match restart {
         Restart::None => None,
         Restart::Automatic => Some("restarts, one pod at a time".to_owned()),
@@ -87,7 +87,9 @@ fn pool(PoolDiff { name, replicas_before, replicas_after, restart }: &PoolDiff) 
 }
 
 fn step(ValueDiff { key, from, to }: &ValueDiff) -> String {
-    format!("{key} from {} to {}", readable(key, from.as_deref()), readable(key, to.as_deref()))
+    // Rounding may hide the difference.
+    let unit_of = if readable(key, from.as_deref()) == readable(key, to.as_deref()) { "" } else { key };
+    format!("{key} from {} to {}", readable(unit_of, from.as_deref()), readable(unit_of, to.as_deref()))
 }
 
 fn readable(key: &str, value: Option<&str>) -> String {

@@ -28,8 +28,7 @@ pub struct ClusterDiff {
     pub permissions: Vec<PermissionDiff>,
     pub properties: Vec<PropertyDiff>,
     pub pools: Vec<PoolDiff>,
-    /// The keys of the other settings that change.
-    pub other_settings: Vec<&'static str>,
+    pub other_settings: Vec<ValueDiff>,
     pub warnings: Vec<String>,
     pub unknown: Vec<String>,
 }

@@ -19,6 +19,10 @@ type ReviewResult = Result<Vec<String>, InjectionRefusal>;
 /// Stands for the id of a cluster whose settings have none.
 const GENERATED_ID: &str = "generated";
 
+/// Parts of the warnings that only repeat the lists of the report.
+const LISTED_WARNINGS: [&str; 5] =
+    ["[RetentionDropped]", "[ResourceOpenedToAll]", "add to `approvals`", "move its keys", "withdraws the last ACL"];
+
 /// The refusals, and the warnings that the first version does not get too.
 pub(super) fn review(versions: Versions<'_>) -> (Vec<Refusal>, Vec<String>) {
     let unchanged = Versions { after: versions.before, ..versions };
@@ -32,6 +36,7 @@ pub(super) fn review(versions: Versions<'_>) -> (Vec<Refusal>, Vec<String>) {
             Err(refusal) => refusals.push(Refusal { reason: refusal.reason(), message: refusal.to_string() }),
         }
     }
+    warnings.retain(|warning: &String| !LISTED_WARNINGS.iter().any(|part| warning.contains(part)));
     (refusals, warnings)
 }
 
@@ -49,8 +54,8 @@ fn review_objects(versions: Versions<'_>, with_unchanged: bool) -> Vec<ReviewRes
             results.push(review_stateful_set(versions, &request(versions, "statefulsets", stored, set)));
         }
     }
-    for (name, service) in &after.services {
-        let request = request(versions, "services", before.services.get(name), service);
+    for (key, service) in after.others.iter().filter(|(key, _)| key.starts_with("Service/")) {
+        let request = request(versions, "services", before.others.get(key), service);
         if validation::followed_settings(&request).is_some() {
             results.push(validation::check_followed_settings(&request, &after.config_map).map(|()| Vec::new()));
         }
@@ -82,7 +87,6 @@ fn review_settings(versions: Versions<'_>) -> ReviewResult {
 }
 
 fn review_stateful_set(versions: Versions<'_>, request: &AdmissionRequest) -> ReviewResult {
-    inject::requested_injection(request)?;
     let config = InjectionConfig { image: "kraftlet".to_owned(), signer_ca: Some(String::new()) };
     let cluster = formed(versions.after, request, &config);
     let mut warnings = validation::plan_managed(request, Ok(Arc::clone(&cluster)), &config)?.warnings;

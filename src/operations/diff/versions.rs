@@ -7,9 +7,9 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use crate::base::Reason;
-use crate::cluster::{Cluster, PodLines, SettingsUpdate};
-use crate::inject::variable_lines;
-use crate::kubernetes::{CLUSTER_ANNOTATION, REPLACES_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
+use crate::cluster::{Cluster, PodLines, Pool, ServerProperties, SettingsUpdate, pool_properties};
+use crate::inject::{InjectionRequest, parse_injection_request, variable_lines};
+use crate::kubernetes::{REPLACES_ANNOTATION, SETTINGS_KEY, annotation, object_name, text};
 use crate::manifest;
 use crate::manifest::{InjectionRefusal, ManifestDocument};
 
@@ -26,9 +26,10 @@ pub(super) struct ClusterVersion {
     /// Empty if the manifests have none.
     pub namespace: String,
     pub config_map: Value,
-    /// By their names.
+    /// Those whose pods use these settings, by their names.
     pub stateful_sets: BTreeMap<String, Value>,
-    pub services: BTreeMap<String, Value>,
+    /// The objects of its namespace apart from settings and StatefulSets, by `Kind/name`.
+    pub others: BTreeMap<String, Value>,
     pub variables: PodLines,
 }
 
@@ -70,28 +71,35 @@ impl ManifestFile<'_> {
 
 impl ClusterVersion {
     fn new(cluster: Arc<Cluster>, config_map: &Value, objects: &[&Value]) -> Self {
-        let own = |kind: &str, annotated: &str| {
-            let is_own = |object: &&&Value| {
-                let settings = object.pointer(annotated).and_then(|part| annotation(part, CLUSTER_ANNOTATION));
-                text(object, "kind") == Some(kind)
-                    && settings == Some(object_name(config_map))
-                    && namespace(object) == namespace(config_map)
-            };
-            BTreeMap::from_iter(
-                objects.iter().filter(is_own).map(|object| (object_name(object).to_owned(), (*object).clone())),
-            )
-        };
-        let stateful_sets = own("StatefulSet", "/spec/template");
+        let own_request = InjectionRequest::Manage { cluster: object_name(config_map).to_owned() };
+        let mut stateful_sets = BTreeMap::new();
+        let mut others = BTreeMap::new();
+        for &object in objects.iter().filter(|object| namespace(object) == namespace(config_map)) {
+            let kind = text(object, "kind").unwrap_or_default();
+            if kind == "StatefulSet"
+                && parse_injection_request(template(object)).is_ok_and(|request| request == own_request)
+            {
+                stateful_sets.insert(object_name(object).to_owned(), object.clone());
+            } else if kind != "StatefulSet" && manifest::settings_text(object).is_none() {
+                others.insert(format!("{kind}/{}", object_name(object)), object.clone());
+            }
+        }
+
         let variables =
             stateful_sets.iter().map(|(name, set)| (name.clone(), variable_lines(template(set), &cluster))).collect();
         Self {
             namespace: namespace(config_map).to_owned(),
             config_map: config_map.clone(),
-            services: own("Service", ""),
+            others,
             stateful_sets,
             variables,
             cluster,
         }
+    }
+
+    /// Those that can be seen outside a pod.
+    pub(super) fn properties(&self, pool: &Pool) -> ServerProperties {
+        pool_properties(&self.cluster, pool, self.variables.get(&pool.stateful_set).map_or_default(Vec::as_slice))
     }
 
     /// Null if the file lacks the pool's StatefulSet.

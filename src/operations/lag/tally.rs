@@ -17,6 +17,7 @@ pub(super) struct LagTally {
     groups: BTreeMap<Arc<str>, TalliedGroup>,
     /// The groups that are not read at all, because of their names or their number.
     skipped_groups: usize,
+    live_groups: usize,
     /// In the order in which they are kept: by their rank, and then the largest lag first.
     samples: Vec<(Rank, Reverse<u64>, GroupSample)>,
 }
@@ -40,6 +41,9 @@ struct TalliedGroup {
 /// The shipped scrape jobs take 5,000 samples and 1 MB. The rest is for the agent's other metrics.
 const MAX_SAMPLES: usize = 4000;
 const MAX_BYTES: usize = 800_000;
+
+/// Further counts of members compete with the sums, so that they cannot displace them all.
+const MAX_RESERVED_MEMBERS: usize = 500;
 
 /// A line without the values of its labels, with the longest number.
 const LINE_BYTES: usize = 80;
@@ -105,7 +109,10 @@ impl LagTally {
                 self.samples.push(sample(Rank::SumOfLiveGroup, records, GroupValue::Lag { topic, records }));
             }
             let members = group.members.map(GroupValue::Members);
-            self.samples.extend(members.map(|value| sample(Rank::MembersOfLiveGroup, largest, value)));
+            self.live_groups += usize::from(is_live);
+            let rank =
+                if self.live_groups <= MAX_RESERVED_MEMBERS { Rank::MembersOfLiveGroup } else { Rank::SumOfLiveGroup };
+            self.samples.extend(members.map(|value| sample(rank, largest, value)));
         }
         self.keep_fitting();
     }

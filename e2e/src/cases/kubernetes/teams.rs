@@ -92,8 +92,8 @@ fn check_before_merge(reader: &PageReader<'_>) -> Result<()> {
 
     let guide = read_page("deploy-from-git.md#Check a commit before the merge")?;
     let [diff, second_review, ..] = &code_blocks(&guide)[..] else { bail!("the guide lacks its commands") };
-    reader.run(diff.code, "### Loses all access\n- `User:CN=shop`")?;
-    reader.run(&format!("! {}", second_review.code), "false")
+    reader.run(diff.code, "Loses all access\nUser:CN=shop")?;
+    reader.run(&format!("! ({})", second_review.code), "false")
 }
 
 fn topic(name: &str) -> Value {
