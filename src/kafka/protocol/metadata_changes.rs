@@ -278,7 +278,7 @@ mod tests {
             (partition_change(2, ISR_TAG), partition(&[2], false)),
             (partition_change(0, REPLICAS_TAG), partition(&[2], true)),
             (partition_change(0, ADDING_REPLICAS_TAG), partition(&[], true)),
-            (partition_change(3, ISR_TAG), Some(MetadataChange::Unknown)),
+            (partition_change(4, ISR_TAG), Some(MetadataChange::Unknown)),
             (record(REMOVE_TOPIC, 0, |body| body.uuid(TOPIC_ID)), Some(MetadataChange::TopicRemoved(TOPIC_ID))),
             (config(TOPIC_RESOURCE), Some(MetadataChange::TopicConfig("a".to_owned()))),
             (config(BROKER_RESOURCE), Some(MetadataChange::BrokerConfig("key".to_owned()))),

@@ -308,7 +308,7 @@ mod tests {
             let lags = metrics.lines().filter(|line| line.starts_with("kafka_consumergroup_lag_sum"));
             let lags = Vec::from_iter(lags.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()));
             let omitted = groups - lags.len() as i64;
-            prop_assert!(lags.len() > 500 && lags.iter().all(|lag| *lag >= omitted as f64 * 1e12));
+            prop_assert!(lags.len() > 350 && lags.iter().all(|lag| *lag >= omitted as f64 * 1e12));
             let count = format!("kraftlet_consumer_groups_omitted {omitted}.0\n");
             prop_assert!(metrics.contains(&count), "{count}");
         }

@@ -91,7 +91,9 @@ fn automatic_rollback<'a>(helm: &HelmShell<'a>, flag: &str) -> Result<OldRecord<
     let record = record?;
     kafka.expect_ready()?;
 
-    kafka.context.verify("Helm completes its rollback", printed.contains("has been rolled back"))?;
+    // Helm 4 may report the rollback as failed, because it still sees the broken pod.
+    let is_admitted = printed.contains("from 30d to 7d deletes records") && !printed.contains("denied the request");
+    kafka.context.verify("the webhook admits the rollback with a warning", is_admitted)?;
     helm.run(&format!("{UPGRADE} --wait --set commonAnnotations.after={flag}"))?;
     record.verify_kept()?;
     Ok(record)

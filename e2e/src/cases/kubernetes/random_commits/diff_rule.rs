@@ -41,7 +41,10 @@ pub(super) fn check(release: &ChartRelease<'_, '_>, versions: [&ReleaseObjects; 
     let words = |message: &str| message.replace(|one: char| !one.is_alphabetic(), "");
     let is_given =
         |refusal: &Value| words(&result.messages).contains(&words(&format!("{:.60}", text(&refusal["message"]))));
-    let is_same = !result.is_applied && (refusals.iter().any(is_given) || !result.messages.contains(DENIED));
+    // For the webhook, a renamed cluster is a new one beside the running one.
+    let is_renamed = refusals[0]["reason"] == "ClusterIdChanged" && result.messages.contains("would replace");
+    let is_same =
+        !result.is_applied && (is_renamed || refusals.iter().any(is_given) || !result.messages.contains(DENIED));
     ensure!(is_same, "diff refuses with {refusals:?}, and the tool prints {}", result.messages);
     Ok(())
 }
