@@ -6,7 +6,7 @@
 
 use crate::base::{Finding, Reason};
 use crate::cluster::{
-    HeldChange, Retention, RetentionBasis, StoredRetention, broker_retention, describe_held_retention,
+    HeldChange, Retention, RetentionBasis, ServerProperties, StoredRetention, broker_retention, describe_held_retention,
 };
 use crate::init::peers::{MAX_CONCURRENT, Peer, Peers, connect};
 use crate::kafka::NodeId;
@@ -21,6 +21,8 @@ pub(super) struct StartRetention {
     stored: StoredRetention,
     pub held: Option<HeldChange>,
     damage: Option<Finding>,
+    /// Whether the disk is of an existing cluster, and has no note.
+    lacks_note: bool,
 }
 
 impl StartRetention {
@@ -51,7 +53,8 @@ impl StartRetention {
         };
 
         let held = stored.held_change(&inputs.node.pool.stateful_set, &wanted);
-        Ok(Some(Self { note, stored, held, damage: noted.err() }))
+        let lacks_note = !plan.is_new_cluster && !note.exists();
+        Ok(Some(Self { note, stored, held, damage: noted.err(), lacks_note }))
     }
 
     /// To be called when the log directories exist. Returns the warnings.
@@ -63,7 +66,10 @@ impl StartRetention {
         }
 
         let damage = if stored.basis == RetentionBasis::Lost { self.damage.clone() } else { None };
-        let failure = self.note.write(&stored, &inputs.server_properties);
+        // A missing note stands for Kafka's defaults, so the disk of an earlier release stays as it is.
+        let is_implied =
+            self.lacks_note && stored == StoredRetention::new(broker_retention(&ServerProperties::default()));
+        let failure = if is_implied { None } else { self.note.write(&stored, &inputs.server_properties) };
         [damage, self.held.as_ref().map(held_warning), failure].into_iter().flatten().collect()
     }
 }

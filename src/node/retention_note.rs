@@ -69,6 +69,10 @@ impl RetentionNote {
         stored.held_change(&inputs.node.pool.stateful_set, &wanted)
     }
 
+    pub fn exists(&self) -> bool {
+        self.file.exists()
+    }
+
     /// `None` if the disk has no note of this cluster.
     pub fn read(&self) -> Result<Option<StoredRetention>, Finding> {
         if !self.file.exists() {

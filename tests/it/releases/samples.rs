@@ -57,10 +57,7 @@ fn check_disk(sample: &Path) -> Vec<String> {
     copy_folder(&sample.join("data"), &cluster.path(DATA_FOLDER));
     let before = cluster.files(DATA_FOLDER);
     let mut found = Vec::from_iter(refusal("init", &cluster.init(&[POD_VARIABLE])));
-    // Up to 0.10.0, a broker with Kafka's default retention had no note of it.
-    let mut after = cluster.files(DATA_FOLDER);
-    after.retain(|path, _| before.contains_key(path) || !path.ends_with("kraftlet-retention.json"));
-    if after != before {
+    if cluster.files(DATA_FOLDER) != before {
         found.push("init changes it".to_owned());
     }
     found

@@ -44,6 +44,8 @@ pub(super) fn from_228caae(kafka: &mut KafkaPods<'_>) -> Result<()> {
     revoke_beside_old_agents(kafka)?;
     let cut = r"helm upgrade events old/manifests/kafka --reuse-values --set 'settings.properties.all.log\.retention\.hours=24'";
     reader.run(&format!("! {cut}\n"), "still has an agent of kraftlet 0.10.0")?;
+    // `helm get values` would return those of the refused revision.
+    reader.run("helm upgrade events old/manifests/kafka --reuse-values\n", "")?;
 
     upgrade_chart(&reader)?;
     reader.follow(&format!("{GUIDE}#Restart the pods"))?;
