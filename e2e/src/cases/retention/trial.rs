@@ -162,7 +162,19 @@ impl<'a> Trial<'a> {
             wait::holds(is_current, || text.clone()).map(|()| text)
         })?;
         self.context.note(&approval);
-        set_approvals(&self.cluster, &approval)
+        set_approvals(&self.cluster, &approval)?;
+
+        // An earlier approval with only some of the new keys passes the check above, until the agent replaces its message.
+        let mut committed = approval;
+        wait::until("the agent asks for no other approval", || {
+            let all = messages(node)?.concat();
+            let Ok(printed) = printed_approval(&all) else { return Ok(()) };
+            if printed != committed {
+                printed.clone_into(&mut committed);
+                set_approvals(&self.cluster, printed)?;
+            }
+            wait::holds(false, || all.clone())
+        })
     }
 
     fn start_pod(&mut self, lines: &str, kind: PodKind) -> Result<()> {
