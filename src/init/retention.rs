@@ -21,7 +21,7 @@ pub(super) struct StartRetention {
     stored: StoredRetention,
     pub held: Option<HeldChange>,
     damage: Option<Finding>,
-    /// Whether the disk is of an existing cluster, and has no note.
+    /// Whether the disk was formatted before, and has no note.
     lacks_note: bool,
 }
 
@@ -53,7 +53,7 @@ impl StartRetention {
         };
 
         let held = stored.held_change(&inputs.node.pool.stateful_set, &wanted);
-        let lacks_note = !plan.is_new_cluster && !note.exists();
+        let lacks_note = plan.steps.is_empty() && !note.exists();
         Ok(Some(Self { note, stored, held, damage: noted.err(), lacks_note }))
     }
 
