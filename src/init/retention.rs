@@ -21,7 +21,7 @@ pub(super) struct StartRetention {
     stored: StoredRetention,
     pub held: Option<HeldChange>,
     damage: Option<Finding>,
-    /// Whether the disk was formatted before, and has no note.
+    /// Whether this is a single node whose disk was formatted before, and has no note.
     lacks_note: bool,
 }
 
@@ -53,7 +53,7 @@ impl StartRetention {
         };
 
         let held = stored.held_change(&inputs.node.pool.stateful_set, &wanted);
-        let lacks_note = plan.steps.is_empty() && !note.exists();
+        let lacks_note = inputs.cluster.is_single_node() && plan.steps.is_empty() && !note.exists();
         Ok(Some(Self { note, stored, held, damage: noted.err(), lacks_note }))
     }
 
@@ -66,7 +66,7 @@ impl StartRetention {
         }
 
         let damage = if stored.basis == RetentionBasis::Lost { self.damage.clone() } else { None };
-        // A missing note stands for Kafka's defaults, so the disk of an earlier release stays as it is.
+        // A missing note stands for Kafka's defaults, so such a disk stays as it is until its agent runs.
         let is_implied =
             self.lacks_note && stored == StoredRetention::new(broker_retention(&ServerProperties::default()));
         let failure = if is_implied { None } else { self.note.write(&stored, &inputs.server_properties) };

@@ -75,7 +75,7 @@ impl RetentionNote {
 
     /// `None` if the disk has no note of this cluster.
     pub fn read(&self) -> Result<Option<StoredRetention>, Finding> {
-        if !self.file.exists() {
+        if !self.exists() {
             return Ok(None);
         }
 
