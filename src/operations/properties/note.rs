@@ -37,6 +37,9 @@ pub(super) const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 /// retention would then delete records again.
 pub(super) const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
 
+/// The intent of a node's value that only repeats a value which was set by hand for the cluster.
+pub(super) const REPEATS_CLUSTER: &str = "cluster";
+
 /// The default of that key.
 pub(super) const NOTE_VALUE: &str = "2147483647";
 

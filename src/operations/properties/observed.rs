@@ -2,7 +2,7 @@
 
 use crate::cluster::{LiveValue, WantedValue, in_smallest_unit, is_same_value, keys_in_all_units};
 use crate::kafka::{ConfigSource, NodeConfig};
-use crate::operations::properties::note::{ValueAuthor, ValueNote};
+use crate::operations::properties::note::{REPEATS_CLUSTER, ValueAuthor, ValueNote};
 
 pub(super) struct ObservedKey<'a> {
     pub key: &'static str,
@@ -47,12 +47,17 @@ impl<'a> ObservedKey<'a> {
         self.node.value.or(self.cluster.value)
     }
 
-    /// The dynamic config that the agents have set. Beside a person's value for the cluster, they only repeat that one.
+    /// The dynamic config that the agents have set from the settings.
     pub(super) fn dynamic_of_agents(&self) -> Option<&'a str> {
-        if self.cluster.value.is_some() && self.cluster.of_agents().is_none() {
+        if self.is_set_by_hand_for_cluster() {
             return None;
         }
         self.node.of_agents().or(self.cluster.of_agents())
+    }
+
+    /// An agent then at most repeats that value for its node.
+    pub(super) fn is_set_by_hand_for_cluster(&self) -> bool {
+        self.cluster.value.is_some() && self.cluster.of_agents().is_none()
     }
 
     pub(super) fn present(&self) -> Option<&str> {
@@ -85,8 +90,9 @@ impl<'a> DynamicValue<'a> {
     }
 
     fn of_agents(&self) -> Option<&'a str> {
-        self.value
-            .filter(|value| self.notes.iter().any(|note| note.author == ValueAuthor::Agent && note.is_about(value)))
+        let value = self.value?;
+        let is_from_settings = |note: &ValueNote| note.author == ValueAuthor::Agent && note.intent != REPEATS_CLUSTER;
+        self.notes.iter().any(|note| is_from_settings(note) && note.is_about(value)).then_some(value)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::cluster::{LiveValue, RETENTION_TIME, WantedProperties, is_retention, 
 use crate::kafka::{ConfigSource, MIN_INSYNC_REPLICAS, NodeConfig};
 use crate::operations::properties::next_value::KeyRules;
 use crate::operations::properties::note;
-use crate::operations::properties::note::{NOTE_PREFIX, NOTE_VALUE, ValueAuthor, ValueNote};
+use crate::operations::properties::note::{NOTE_PREFIX, NOTE_VALUE, REPEATS_CLUSTER, ValueAuthor, ValueNote};
 use crate::operations::properties::observed::{DynamicValue, ObservedKey, is_same};
 
 /// Remembers the last observation, for the values that have no note in Kafka yet.
@@ -287,8 +287,11 @@ impl ClusterChange {
 
 impl KeyChange {
     fn of_agent(rules: KeyRules<'_>, stored: &DynamicValue<'_>, value: Option<&str>) -> Option<Self> {
-        let note = value.map(|value| ValueNote::new(ValueAuthor::Agent, &note::intent(&rules.wanted.line), value));
-        Self::new(rules.observed.key, stored, value, note)
+        let KeyRules { observed, wanted } = rules;
+        // The copy outlasts the value of the cluster for a moment, and must not pass for the pool's retention then.
+        let is_copy = is_retention(observed.key) && observed.is_set_by_hand_for_cluster();
+        let intent = if is_copy { REPEATS_CLUSTER.to_owned() } else { note::intent(&wanted.line) };
+        Self::new(observed.key, stored, value, value.map(|value| ValueNote::new(ValueAuthor::Agent, &intent, value)))
     }
 
     /// A retention stays that of its person, so that a revert of the line does not shorten it.

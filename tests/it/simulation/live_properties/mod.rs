@@ -286,6 +286,16 @@ fn value_by_hand_can_go_while_the_files_are_outdated() {
 }
 
 #[test]
+fn copy_of_a_value_by_hand_is_no_retention_of_the_pool() {
+    for restart in [AgentRestarts, PodIsReplaced, DiskIsReplaced] {
+        let mut checker = Checker::start(World::new());
+        checker.run(&[line(64), Settle, ByHand(RETENTION, None, 100), Settle]).unwrap();
+        checker.run(&[On(1, restart), DeleteByHand, On(1, AgentRuns), Settle]).unwrap();
+        assert_eq!(checker.world.in_use(RETENTION), [64; NODES], "{restart:?}");
+    }
+}
+
+#[test]
 fn line_that_has_replaced_a_value_can_be_removed() {
     let size = |value| Commit("all", SIZE, value);
     check(SIZE, &[(ByHand(SIZE, None, 30), 30), (size(Some(1)), 1), (size(None), DEFAULT)]);
