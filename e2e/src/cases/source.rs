@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use regex::Regex;
 
 use crate::harness::case::{CARGO, CaseContext, CaseTag, TestCase};
-use crate::machine::jdk::{JDKS, KAFKA_JAVA};
+use crate::machine::jdk::{EARLIER_KAFKA_JAVA, JDKS};
 use crate::machine::{GO, Prerequisite, apt, jdk};
 use crate::process::output_of;
 use crate::repository;
@@ -58,7 +58,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         TestCase::standalone(CaseTag::Source, "source/go-programs", COMPILATION_WEIGHT, go_programs).needs([GO]),
     ];
     // The cases with Kafka run the engine on the JDK between these.
-    for (release, _) in JDKS.into_iter().filter(|(release, _)| *release != KAFKA_JAVA) {
+    for (release, _) in JDKS.into_iter().filter(|(release, _)| *release != EARLIER_KAFKA_JAVA) {
         let name = format!("java/engine-tests/jdk-{release}");
         let case = TestCase::standalone(CaseTag::Java, name, 2, move |context| engine_tests(context, release));
         cases.push(case.needs([Prerequisite::Jdk(release)]).exclusive(ENGINE_BUILD));

@@ -127,7 +127,7 @@ pub fn kafka(context: &CaseContext<'_>, version: &str) -> Result<PathBuf> {
 fn build_kafka(context: &CaseContext<'_>, release: &KafkaRelease, image: &Path) -> Result<()> {
     let opt = tempfile::tempdir()?;
     let (opt, source) = (opt.path(), repository().display());
-    let mut jlink = Command::new("jlink");
+    let mut jlink = Command::new(release.java_home.join("bin/jlink"));
     jlink.args(["--add-modules", JAVA_MODULES, "--strip-debug", "--no-header-files", "--no-man-pages", "--output"]);
     context.run(jlink.arg(opt.join("java")))?;
     add_jars(context, release, &opt.join("kafka"))?;

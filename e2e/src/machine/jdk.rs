@@ -4,13 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use kraftlet::kafka::KafkaVersion;
 
 use crate::cache::TestCache;
-use crate::machine::apt;
 use crate::machine::conda::CondaEnvironment;
+use crate::machine::{apt, conda};
 
-/// The release in Apache's image.
-pub const KAFKA_JAVA: u32 = 21;
+/// The release in Apache's image from Kafka 4.4 on.
+pub const KAFKA_JAVA: u32 = 25;
+
+/// The release in the images of Kafka 3.7 to 4.3.
+pub const EARLIER_KAFKA_JAVA: u32 = 21;
 
 /// The oldest release that Kafka 4 supports.
 pub const OLDEST_JAVA: u32 = 17;
@@ -34,6 +38,16 @@ pub fn for_kafka(cache: &TestCache) -> Option<PathBuf> {
     find(cache, KAFKA_JAVA).or_else(|| homes(cache).find(|home| release_of(home) >= Some(OLDEST_JAVA)))
 }
 
+/// The home of the JDK that the image of this Kafka release has, or else that of [`for_kafka`].
+pub fn for_release(cache: &TestCache, version: &str) -> Result<PathBuf> {
+    let is_earlier = !version.parse::<KafkaVersion>()?.is_at_least(4, 4);
+    if is_earlier && conda::has_micromamba() {
+        install(cache, EARLIER_KAFKA_JAVA)?;
+    }
+    let own = find(cache, if is_earlier { EARLIER_KAFKA_JAVA } else { KAFKA_JAVA });
+    own.or_else(|| for_kafka(cache)).context("there is no JDK")
+}
+
 /// Installs a JDK of this release from conda-forge, unless the machine has one.
 pub fn install(cache: &TestCache, release: u32) -> Result<()> {
     if find(cache, release).is_some() {
@@ -46,7 +60,7 @@ pub fn install(cache: &TestCache, release: u32) -> Result<()> {
 
 /// The packages to install for [`for_kafka`] on a machine without micromamba. They need root, so any JDK that is there will do.
 pub fn packages_for_kafka(cache: &TestCache) -> &'static [&'static str] {
-    const PREFERRED: &str = "openjdk-21-jdk-headless";
+    const PREFERRED: &str = "openjdk-25-jdk-headless";
     if for_kafka(cache).is_some() {
         &[]
     } else if apt::offers(PREFERRED) {

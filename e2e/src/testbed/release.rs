@@ -13,6 +13,7 @@ use anyhow::{Result, bail};
 use kraftlet::inject::DNS_CACHE_OPTION;
 
 use crate::cache::{TestCache, hash_of};
+use crate::machine::jdk;
 use crate::machine::jdk::OLDEST_JAVA;
 use crate::process::{output_of, retried, run_command, run_with_log};
 use crate::repository;
@@ -41,6 +42,8 @@ const CLIENTS_JAR: &str = "clients.jar";
 #[derive(Debug, Clone)]
 pub struct KafkaRelease {
     pub version: String,
+    /// The JDK that runs this release.
+    pub java_home: PathBuf,
     /// The folder with Kafka's jars.
     pub libs: PathBuf,
     /// The folder with `clients.jar`, which contains the harness's Java programs.
@@ -71,7 +74,15 @@ impl KafkaRelease {
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let key = format!("kafka-{version}-clients-java-{OLDEST_JAVA}-{}", hash_of(&parts));
         let classes = cache.entry(&key, |folder| compile(&libs, folder))?;
-        Ok(Self { version: version.to_owned(), libs, classes, has_fast_keystores: true, archive: ClassArchive::Unused })
+        let java_home = jdk::for_release(cache, version)?;
+        Ok(Self {
+            version: version.to_owned(),
+            java_home,
+            libs,
+            classes,
+            has_fast_keystores: true,
+            archive: ClassArchive::Unused,
+        })
     }
 
     #[must_use]
@@ -81,7 +92,7 @@ impl KafkaRelease {
 
     /// The cache key of an archive, which depends on the JVM and on the class path.
     pub fn archive_key(&self) -> Result<String> {
-        let java = run_command(Command::new("java").arg("-version"))?.output();
+        let java = run_command(Command::new(self.java_home.join("bin/java")).arg("-version"))?.output();
         Ok(hash_of(&[java.as_bytes(), self.class_path().as_bytes()]))
     }
 
@@ -161,7 +172,7 @@ impl KafkaRelease {
     }
 
     fn java(&self, heap: &str, archive: &str) -> Command {
-        let mut command = Command::new("java");
+        let mut command = Command::new(self.java_home.join("bin/java"));
         command.arg(heap).args(JVM).args(self.has_fast_keystores.then_some(FAST_KEYSTORES));
         match &self.archive {
             ClassArchive::Unused => {}
