@@ -313,7 +313,7 @@ fn only_init_containers_that_format_are_removed() {
 }
 
 #[test]
-fn init_container_that_deletes_on_the_disk_is_refused() {
+fn unknown_init_container_on_the_disk_is_refused() {
     let former = |command: &str| {
         let mounts = json!([{"name": "data", "mountPath": "/disk"}]);
         let container =
@@ -341,26 +341,32 @@ fn init_container_that_deletes_on_the_disk_is_refused() {
         "{ echo version=1; } > /disk/log/meta.properties",
         ": > /disk/log/meta.properties",
         "sed -i s/a/b/ /disk/log/meta.properties",
+        "echo 2>/dev/null > /disk/log/meta.properties",
+        "rm -rf /disk/lost+found /tmp/a",
+        "rm -rf '/disk/log /disk/lost+found'",
+        "echo 'rm -r /disk/log' | sh",
+        "sh -c 'rm -r /disk/test'",
+        "sh -c 'A=1; rm -r /disk/log'",
+        "find /certs -name 'xx*' -delete",
+        "cd /tmp; wget example.com/a.tgz; tar xf a.tgz; mv /tmp/a.jar /disk/plugins",
+        "grep version /disk/log/meta.properties > /tmp/version",
+        "out=$(wipe /disk)",
+        "wipe",
     ] {
-        assert_refused(&former(command), &["the init container first may delete files on Kafka's disk"]);
+        assert_refused(&former(command), &["the init container first may change files on Kafka's disk", "Take it out"]);
     }
     for command in [
         "chown -R 1000:1000 /disk; mkdir -p /disk/log && chmod 700 /disk/log",
-        "D=/disk; rm -rf $D/lost+found/ /tmp/a /disks; echo done",
+        "D=/disk; rm -rf $D/lost+found/; echo done",
+        "set -o pipefail; for d in a b; do mkdir -p /disk/$d; done",
         "cd /disk && rm -rf lost+found 2>/dev/null || true; chown -R $(id -u) /disk",
     ] {
         let converted = convert(&former(command), &[]);
         assert_eq!(converted.pod()["spec"]["initContainers"][0]["name"], "first");
         assert!(!converted.notes.contains("container first"), "{}", converted.notes);
     }
-    for command in [
-        "find /certs -name 'xx*' -delete",
-        "cd /tmp; wget example.com/a.tgz; tar xf a.tgz; rm a.tgz; mv /tmp/a.jar /disk/plugins",
-        "grep version /disk/log/meta.properties > /tmp/version",
-        "out=$(wipe /disk)",
-    ] {
-        convert(&former(command), &[]).assert_notes(&["the init container first stays"]);
-    }
+    let read_only = former("wipe /disk").replace(r#""mountPath":"/disk""#, r#""mountPath":"/disk","readOnly":true"#);
+    convert(&read_only, &[]).assert_notes(&["the init container first stays"]);
 }
 
 #[test]
@@ -490,10 +496,10 @@ fn what_a_script_fills_in_is_named() {
 
     let converted = convert(&format!("{former}---\n{secret}\n"), &[]);
 
-    assert_eq!(converted.settings()["properties"], json!({"all": {"num.io.threads": "8", "num.network.threads": "2"}}));
+    assert_eq!(converted.settings()["properties"], json!({"all": {"num.network.threads": "2"}}));
     let copy = converted.object("Secret", "orders-kraftlet-properties");
     assert_eq!(copy["stringData"], json!({"all.properties": "log.retention.ms=-1\n"}));
-    converted.assert_notes(&["template: broker.rack;", "exports and files: KAFKA_OPTS"]);
+    converted.assert_notes(&["template: broker.rack, num.io.threads;", "exports and files: KAFKA_OPTS"]);
     assert!(!converted.notes.contains("hunter") && !converted.notes.contains("Secret stores"), "{}", converted.notes);
 }
 
@@ -510,13 +516,13 @@ fn literal_properties_of_scripts_arrive() {
         "cat >> f <<END\nnum.partitions=3\n# log.retention.hours=1\nlog.retention.hours = -1\nEND",
         "echo \"node.id=$ID\nlog.retention.hours=-1\" > f; grep log.retention.hours f",
         "printf 'node.id=%s\\nlog.retention.hours=-1\\n' $ID > f",
-        "HOURS=-1\n{ echo log.retention.hours=$HOURS; } > f",
+        "{ echo log.retention.hours=-1; } > f",
         "export KAFKA_LOG_RETENTION_HOURS=-1",
         "set -a; KAFKA_LOG_RETENTION_HOURS=-1",
         "KAFKA_LOG_RETENTION_HOURS=-1 exec /etc/kafka/docker/run",
         "sed -i 's|^log.retention.hours=.*|log.retention.hours=-1|' /opt/kafka/config/server.properties",
         "echo log.retention.hours=-1 > f; H=$(grep ^log.retention.hours= f); echo Checking log.retention.hours",
-        "prod && echo log.retention.hours=${HOURS:--1} >> f",
+        "prod && echo log.retention.hours=-1 >> f",
         "sed -i '/^log.retention.hours=/d' f; echo log.retention.hours=-1 >> f",
         "if a; then echo log.retention.hours=-1 > f; else echo log.retention.hours=-1 > g; fi",
     ] {
@@ -638,6 +644,8 @@ fn critical_key_that_is_unknown_needs_a_variable() {
     for script in [
         "kafka-server-start.sh f --override log.retention.ms=$((DAYS * 86400000))",
         "echo log.retention.ms=${MS:-1000} >> f",
+        "echo log.retention.ms=${MS:--1} >> f",
+        "MS=-1; echo log.retention.ms=$MS >> f",
         "[ $ID = 0 ] && echo log.retention.ms=1000 >> f",
         "if a; then MS=1; else MS=2; fi; echo log.retention.ms=$MS >> f",
         "echo log.retention.ms=1 >> f; echo log.retention.ms=2 >> g",

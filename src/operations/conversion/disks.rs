@@ -41,11 +41,13 @@ impl<'a> PodDisks<'a> {
         self.metadata_log_dir = metadata_log_dir.and_then(|dir| self.new_dir(dir));
     }
 
-    /// The paths at which another container of the pod mounts the disks with these directories.
-    pub(super) fn paths_in<'c>(&self, container: &'c Value) -> Vec<&'c Path> {
+    /// Whether the container mounts a disk with these directories, and not read-only.
+    pub(super) fn is_writable_by(&self, container: &Value) -> bool {
         let disks = Vec::from_iter(self.dirs().filter_map(|dir| self.disk_of(dir)?.get("name")));
-        let mounts = list(Some(container), "volumeMounts").iter();
-        mounts.filter(|mount| mount.get("name").is_some_and(|name| disks.contains(&name))).map(path_of).collect()
+        let mut mounts = list(Some(container), "volumeMounts")
+            .iter()
+            .filter(|mount| mount.get("readOnly") != Some(&Value::Bool(true)));
+        mounts.any(|mount| mount.get("name").is_some_and(|name| disks.contains(&name)))
     }
 
     /// The log directories, and then the directory of the metadata log.

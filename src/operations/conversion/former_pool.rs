@@ -90,8 +90,7 @@ impl<'a> FormerPool<'a> {
         if let Some(disks) = &mut disks {
             let log_dirs = properties.log_dirs.as_deref().unwrap_or(profile.default_log_dir());
             disks.keep_dirs(log_dirs, properties.metadata_log_dir.as_deref());
-            others
-                .extend(deleting_containers(pod, &config, disks).map(|cause| refusal(Reason::ManifestInvalid, cause)));
+            others.extend(unknown_disk_users(pod, &config, disks).map(|cause| refusal(Reason::ManifestInvalid, cause)));
         }
 
         let mut unreadable = [properties.causes.as_slice(), &config.unreadable].concat();
@@ -177,14 +176,18 @@ impl<'a> FormerPool<'a> {
 }
 
 /// Such a container runs before `kraftlet-init`. What it spared, such as the former cluster id, is now different.
-fn deleting_containers(pod: &Value, config: &FormerConfig, disks: &PodDisks<'_>) -> impl Iterator<Item = String> {
+fn unknown_disk_users(pod: &Value, config: &FormerConfig, disks: &PodDisks<'_>) -> impl Iterator<Item = String> {
     let all = list(pod.get("spec"), "initContainers").iter().zip(&config.init_scripts);
     all.filter_map(|(container, scripts)| {
         let name = text(container, "name").unwrap_or_default();
-        let may_destroy = script_steps::may_destroy(scripts, &disks.paths_in(container), text(container, "workingDir"));
-        let risk = "may delete files on Kafka's disk, or write meta.properties, at each start";
-        (may_destroy && !scripts.formats_storage)
-            .then(|| format!("the init container {name} {risk}; remove it, or that command"))
+        let stays = !scripts.formats_storage;
+        (stays && disks.is_writable_by(container) && !script_steps::is_harmless(scripts)).then(|| {
+            format!(
+                "the init container {name} may change files on Kafka's disk at each start. Take it out of the input, and \
+                 set any Kafka properties that it writes as variables of Kafka's container. Add it to the result only \
+                 if it deletes none of Kafka's files: the cluster id is new"
+            )
+        })
     })
 }
 

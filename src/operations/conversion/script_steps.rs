@@ -1,7 +1,6 @@
 //! What a script does besides setting properties and starting Kafka. Each of its lines may run.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use crate::operations::conversion::scripts::{
     ContainerScripts, is_entry_point, is_in_key, is_start_of_kafka, is_storage_tool,
@@ -15,11 +14,11 @@ const ROUTINE_PROGRAMS: &str = ": [ [[ awk basename break case cat cd chgrp chmo
     printenv printf pwd read readonly return rm rmdir sed seq set shift shopt sleep sort tail tee test touch tr trap true \
     unset wait wc xargs";
 
-/// An init container with only these programs needs no warning. [`may_destroy`] judges `rm`.
-const HARMLESS_PROGRAMS: [&str; 15] =
-    ["", "[", "[[", "cd", "chgrp", "chmod", "chown", "echo", "id", "ls", "mkdir", "rm", "set", "test", "true"];
-
-const DELETING_WORDS: [&str; 7] = ["rm", "mv", "shred", "truncate", "unlink", "-delete", "--delete"];
+/// These change the content of no file, and remove at most an empty folder.
+const HARMLESS_PROGRAMS: [&str; 16] = [
+    "[", "[[", "cd", "chgrp", "chmod", "chown", "echo", "exit", "for", "id", "ls", "mkdir", "rmdir", "set", "test",
+    "true",
+];
 
 /// The programs that the scripts run, apart from routine ones, Kafka, and their own functions and files.
 pub(super) fn other_programs(scripts: &ContainerScripts) -> BTreeSet<&str> {
@@ -59,73 +58,34 @@ pub(super) fn other_exports(scripts: &ContainerScripts, is_needed: impl Fn(&str)
     names
 }
 
-/// Whether the scripts only prepare folders.
+/// Whether the scripts only prepare folders, or remove `lost+found`. An image's own entry point is unknown.
 pub(super) fn is_harmless(scripts: &ContainerScripts) -> bool {
     let has_substitution = |word: &String| word.replace("$(id ", "").replace('`', "$(").contains("$(");
     let is_plain = |command: &ShellCommand| {
-        let program = command.program();
-        (HARMLESS_PROGRAMS.contains(&program) || scripts.run_files.iter().any(|file| file == program))
-            && command.target.as_deref().is_none_or(|file| file.starts_with("/dev/"))
+        command.target.is_none()
             && command.document.is_empty()
             && !command.words.iter().any(has_substitution)
+            && runs_harmless_program(command, &scripts.run_files)
     };
     scripts.words().next().is_some() && scripts.commands.iter().filter(|command| !command.is_data).all(is_plain)
 }
 
-/// Whether a container with Kafka's disks at these folders may write `meta.properties`, or has a deleting word for anything
-/// but `lost+found` and paths that are plainly elsewhere.
-pub(super) fn may_destroy(scripts: &ContainerScripts, folders: &[&Path], working_dir: Option<&str>) -> bool {
-    let is_elsewhere = |path: &str| {
-        let start = path.split(['*', '?', '[', '{', '$']).next().unwrap_or_default();
-        let overlaps =
-            |folder: &&Path| Path::new(start).starts_with(folder) || folder.to_string_lossy().starts_with(start);
-        path.starts_with('/') && !path.contains("..") && !folders.iter().any(overlaps)
+/// The commands of the `run_files`, and of a script after `sh -c`, are judged by themselves.
+fn runs_harmless_program(command: &ShellCommand, run_files: &[String]) -> bool {
+    let after_assignments = command.words.iter().map(String::as_str).skip_while(|word| word.contains('='));
+    let (flags, words): (Vec<&str>, Vec<&str>) = after_assignments.partition(|word| word.starts_with('-'));
+    let mut rest = words.iter().skip_while(|word| ["exec", "sh", "bash", "pipefail"].contains(&file_name(word)));
+    let Some(program) = rest.next() else {
+        // Without `-c`, a shell reads its commands from a pipe.
+        return words.is_empty() || flags.iter().any(|flag| flag.contains('c') && !flag.starts_with("--"));
     };
-    let commands = Vec::from_iter(scripts.commands.iter().filter(|command| !command.is_data));
-    let moves = commands.iter().filter(|command| ["cd", "pushd"].contains(&command.program()));
-    let places =
-        Vec::from_iter(moves.filter_map(|command| command.words.last()).map(String::as_str).chain(working_dir));
-    let works_elsewhere = !places.is_empty() && places.iter().all(|place| is_elsewhere(place));
-    // If no `cd` runs, a relative path may begin at the root.
-    let is_spared = |path: &str| {
-        path.trim_end_matches(['/', '*']).ends_with("lost+found")
-            || is_elsewhere(path)
-            || (works_elsewhere && !path.starts_with('/') && is_elsewhere(&format!("/{path}")))
-    };
-
-    // A word may contain commands, as after `sh -c` or in `$(…)`.
-    let deletes = |command: &ShellCommand| {
-        let text = format!("{}\n{}", command.words.join(" "), command.document).replace('`', "$(");
-        let mut all = text.split([';', '|', '&', '(', ')', '\n']).filter_map(deleted_paths);
-        all.any(|paths| paths.is_empty() || !paths.into_iter().all(is_spared))
-    };
-    !folders.is_empty() && commands.iter().any(|command| deletes(command) || writes_ids(command))
+    match file_name(program) {
+        "rm" => rest.all(|path| file_name(path.trim_end_matches(['/', '*'])) == "lost+found"),
+        name => HARMLESS_PROGRAMS.contains(&name) || run_files.iter().any(|file| file == name),
+    }
 }
 
-/// `None` without a deleting word, and empty if the paths are unknown.
-fn deleted_paths(command: &str) -> Option<Vec<&str>> {
-    let words = Vec::from_iter(command.split([' ', '\t', '"', '\'']).filter(|word| !word.is_empty()));
-    let position =
-        |names: &[&str]| words.iter().position(|word| names.contains(&word.rsplit('/').next().unwrap_or(word)));
-    let after = |index: usize| words.iter().copied().skip(index + 1);
-    let deleting = position(&DELETING_WORDS)?;
-    if words.contains(&"xargs") {
-        return Some(Vec::new());
-    }
-    if let Some(find) = position(&["find"]) {
-        return Some(after(find).take_while(|word| !word.starts_with(['-', '!'])).collect());
-    }
-    let mut paths = Vec::from_iter(after(deleting).filter(|word| !word.starts_with('-')));
-    if words.contains(&"mv") {
-        paths.pop();
-    }
-    Some(paths)
-}
-
-/// `meta.properties` has the cluster id and the node id, which are new.
-fn writes_ids(command: &ShellCommand) -> bool {
-    let program = command.program();
-    let changes_last = ["cp", "tee"].contains(&program) || (program == "sed" && command.has("-i"));
-    let mut written = command.words.last().filter(|_| changes_last).into_iter().chain(&command.target);
-    written.any(|file| file.ends_with("meta.properties"))
+/// A word with blanks is a script or a list, and stays whole.
+fn file_name(word: &str) -> &str {
+    if word.contains(char::is_whitespace) { word } else { word.rsplit('/').next().unwrap_or(word) }
 }

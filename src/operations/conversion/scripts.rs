@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::kubernetes::list;
-use crate::operations::conversion::file_objects::{FileObjects, MountedFile, NamedValue, variable_source};
+use crate::operations::conversion::file_objects::{FileObjects, MountedFile, NamedValue};
 use crate::operations::conversion::script_values::{ScriptValues, is_in_variable, references};
 use crate::operations::conversion::shell;
 use crate::operations::conversion::shell::ShellCommand;
@@ -38,14 +38,12 @@ pub(super) enum FileUse {
 
 impl ContainerScripts {
     pub(super) fn read(objects: &FileObjects<'_>, pod: &Value, container: &Value, is_kafka: bool) -> Self {
-        let mut sources = list(Some(container), "envFrom").iter().filter_map(variable_source);
-        let has_all_variables = sources.all(|(kind, name)| objects.find(kind, name).is_some());
         let variables = objects.variables(container);
         let mut scripts = Self {
             commands: Vec::new(),
             property_files: Vec::new(),
             run_files: Vec::new(),
-            values: ScriptValues::new(&variables, has_all_variables),
+            values: ScriptValues::new(&variables),
             variables,
             referenced: BTreeSet::new(),
             passed_on: BTreeSet::new(),
@@ -119,8 +117,8 @@ impl ContainerScripts {
     }
 
     fn add(&mut self, commands: Vec<ShellCommand>, is_run: bool) {
-        self.values.add(&commands);
         for command in commands {
+            self.values.forget_changed(&command);
             let words = command.words.iter().map(|word| self.values.expand(word));
             let mut from_tool = words.skip_while(|word| !is_storage_tool(word));
             self.formats_storage |= is_run && command.program() != "echo" && from_tool.any(|word| word == "format");

@@ -11,7 +11,7 @@ pub(super) struct ShellCommand {
     pub words: Vec<String>,
     /// The lines of its here-document.
     pub document: String,
-    /// The file after `>` or `>>`.
+    /// The first file after `>` or `>>` that is not a device such as `/dev/null`.
     pub target: Option<String>,
     /// Whether it is from a mounted file that does not seem to be a script.
     pub is_data: bool,
@@ -125,7 +125,7 @@ impl ScriptSplitter {
         let Some(word) = self.word.take() else { return };
         match (self.redirection.take(), word.as_str()) {
             (Some('<'), _) => self.documents.push((self.commands.len(), word)),
-            (Some('>'), _) => drop(self.command.target.get_or_insert(word)),
+            (Some('>'), file) if !file.starts_with("/dev/") => drop(self.command.target.get_or_insert(word)),
             (Some(_), _) => {}
             (None, "{") if self.command.program() == "function" => self.end_command(),
             (None, keyword) if self.command.words.is_empty() && KEYWORDS.contains(&keyword) => {}
