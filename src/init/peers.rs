@@ -96,26 +96,31 @@ impl Peers {
 
     /// A node keeps its metadata when the leader is lost.
     async fn formation_by_kafka(&self) -> ClusterFormation {
-        let queries = self.controllers.iter().chain(&self.brokers).map(|peer| {
-            let endpoint = peer.endpoint.clone().ok();
-            async move { Some(applied_offset(&endpoint?).await) }
-        });
-        let mut results = program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter();
-        for (controller, result) in self.controllers.iter().zip(results.by_ref()) {
-            if matches!(result, Some(Ok(Some(1..)))) {
-                return ClusterFormation::ControllerHasMetadata(controller.node_id);
-            }
+        let (controller, broker) =
+            tokio::join!(first_peer(&self.controllers, has_metadata), first_peer(&self.brokers, has_registered));
+        match (controller, broker) {
+            (Some(node_id), _) => ClusterFormation::ControllerHasMetadata(node_id),
+            (None, Some(node_id)) => ClusterFormation::BrokerServes(node_id),
+            (None, None) => ClusterFormation::NeverFormed,
         }
-        for (broker, result) in self.brokers.iter().zip(results) {
-            // A broker opens its listeners only after it has registered (`BrokerServer.startup`).
-            if result
-                .is_some_and(|result| result.map_or_else(|error| rejects_this_node(&error), |offset| offset.is_some()))
-            {
-                return ClusterFormation::BrokerServes(broker.node_id);
-            }
-        }
-        ClusterFormation::NeverFormed
     }
+}
+
+/// The first of the peers whose [`applied_offset`] passes the check.
+async fn first_peer(peers: &[Peer], check: fn(Result<Option<i64>, ConnectionError>) -> bool) -> Option<NodeId> {
+    let queries = peers.iter().cloned().map(|Peer { node_id, endpoint }| async move {
+        check(applied_offset(&endpoint.ok()?).await).then_some(node_id)
+    });
+    program::run_concurrently(MAX_CONCURRENT, queries).await.into_iter().flatten().next()
+}
+
+fn has_metadata(offset: Result<Option<i64>, ConnectionError>) -> bool {
+    offset.is_ok_and(|offset| offset > Some(0))
+}
+
+/// A broker opens its listeners only after it has registered (`BrokerServer.startup`).
+fn has_registered(offset: Result<Option<i64>, ConnectionError>) -> bool {
+    offset.map_or_else(|error| rejects_this_node(&error), |offset| offset.is_some())
 }
 
 impl PeerAgents {

@@ -48,12 +48,44 @@ pub(crate) fn adopt(
     let kafka = KafkaContainer::find(running)?;
     check(draft, set, &kafka);
     let mut changes = Vec::new();
+    let mut container = replace_start(&kafka, set, settings, cluster, &mut changes);
+    draft.notes.extend(closed_jmx_port(set, &container));
+    draft.notes.extend(lost_jvm_options(set, &container));
+    let mut template = running.clone();
+    if !draft.secret_files.is_empty() {
+        changes.push(format!(
+            "container {} mounts the new Secret {} at {SECRET_FOLDER}",
+            kafka.name,
+            draft.secret_name()
+        ));
+        mount_secret(draft, &kafka, &mut container, &mut template);
+    }
+    if let Some(place) = template.pointer_mut(&kafka.pointer) {
+        *place = Value::Object(container);
+    }
+    template["metadata"]["annotations"] = Value::Object(annotations(running, settings, &cluster.name));
+    changes.push("the pods get kraftlet's annotations, and with them its containers".to_owned());
+    let object = with_template(set, template, &mut changes);
+    let namespace = Some(draft.running.namespace.as_str());
+    let plan = plan_template(&object, namespace, cluster, &InjectionConfig::default(), Reinjection::Repair)?;
+    draft.notes.extend(plan.warnings);
+    Ok(AdoptedStatefulSet { object, changes })
+}
+
+/// Kafka's container without what kraftlet provides.
+fn replace_start(
+    kafka: &KafkaContainer<'_>,
+    set: &RunningStatefulSet,
+    settings: &AdoptedSettings<'_>,
+    cluster: &Cluster,
+    changes: &mut Vec<String>,
+) -> Map<String, Value> {
     let mut container = kafka.container.as_object().cloned().unwrap_or_default();
     let removed: Vec<&str> = REPLACED_FIELDS.into_iter().filter(|field| container.remove(*field).is_some()).collect();
     if !removed.is_empty() {
         changes.push(format!("container {} loses its {}", kafka.name, removed.join(", ")));
     }
-    let variables = replaced_variables(&kafka, settings, cluster);
+    let variables = replaced_variables(kafka, settings, cluster);
     if !variables.is_empty() {
         changes.push(format!("container {} loses the variables {}", kafka.name, variables.join(", ")));
         let kept =
@@ -70,26 +102,27 @@ pub(crate) fn adopt(
             json!([script, format!("{}/server.properties", cluster.templates.run_folder)]),
         );
     }
-    draft.notes.extend(closed_jmx_port(set, &container));
-    draft.notes.extend(lost_jvm_options(set, &container));
-    let mut template = running.clone();
-    if !draft.secret_files.is_empty() {
-        let name = draft.secret_name();
-        changes.push(format!("container {} mounts the new Secret {name} at {SECRET_FOLDER}", kafka.name));
-        let mount = json!({"name": SECRET_VOLUME, "mountPath": SECRET_FOLDER, "readOnly": true});
-        container
-            .insert("volumeMounts".to_owned(), kafka.list("volumeMounts").iter().cloned().chain([mount]).collect());
-        let items: Value =
-            draft.secret_files.keys().map(|path| json!({"key": secret_key(path), "path": path})).collect();
-        let volume =
-            json!({"name": SECRET_VOLUME, "secret": {"secretName": name, "defaultMode": 0o440, "items": items}});
-        template["spec"]["volumes"] = list(running.get("spec"), "volumes").iter().cloned().chain([volume]).collect();
-    }
-    if let Some(place) = template.pointer_mut(&kafka.pointer) {
-        *place = Value::Object(container);
-    }
-    template["metadata"]["annotations"] = Value::Object(annotations(running, settings, &cluster.name));
-    changes.push("the pods get kraftlet's annotations, and with them its containers".to_owned());
+    container
+}
+
+#[expect(clippy::indexing_slicing, reason = "a template with a container of Kafka has a spec")]
+fn mount_secret(
+    draft: &AdoptionDraft<'_>,
+    kafka: &KafkaContainer<'_>,
+    container: &mut Map<String, Value>,
+    template: &mut Value,
+) {
+    let name = draft.secret_name();
+    let mount = json!({"name": SECRET_VOLUME, "mountPath": SECRET_FOLDER, "readOnly": true});
+    container.insert("volumeMounts".to_owned(), kafka.list("volumeMounts").iter().cloned().chain([mount]).collect());
+    let items: Value = draft.secret_files.keys().map(|path| json!({"key": secret_key(path), "path": path})).collect();
+    let volume = json!({"name": SECRET_VOLUME, "secret": {"secretName": name, "defaultMode": 0o440, "items": items}});
+    template["spec"]["volumes"] = list(template.get("spec"), "volumes").iter().cloned().chain([volume]).collect();
+}
+
+/// The StatefulSet to apply. It lacks the fields that the API server has added.
+#[expect(clippy::indexing_slicing, reason = "a StatefulSet has these objects")]
+fn with_template(set: &RunningStatefulSet, template: Value, changes: &mut Vec<String>) -> Value {
     let mut spec = set.object["spec"].clone();
     if spec["updateStrategy"]["type"] != "OnDelete" {
         changes.push("updateStrategy becomes OnDelete, so that a pod changes only when it is deleted".to_owned());
@@ -103,11 +136,7 @@ pub(crate) fn adopt(
     if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
     }
-    let object = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec});
-    let namespace = Some(draft.running.namespace.as_str());
-    let plan = plan_template(&object, namespace, cluster, &InjectionConfig::default(), Reinjection::Repair)?;
-    draft.notes.extend(plan.warnings);
-    Ok(AdoptedStatefulSet { object, changes })
+    json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec})
 }
 
 /// Reports what the injection does not check.
