@@ -1,12 +1,16 @@
 //! The steps that both doctors take after their checks. Each rewrites or adds findings by those before it, so their order
 //! decides the diagnosis.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use crate::diagnosis::DoctorReport;
+use crate::base::Reason;
+use crate::diagnosis::{DoctorFinding, DoctorReport, NextCommand};
 use crate::doctor::checks::agents::AgentReport;
 use crate::doctor::checks::changed_node::DownNode;
 use crate::doctor::checks::{agents, changed_node, disk, log_recovery, restart_advice, stateful_sets};
+use crate::health::Snapshot;
+use crate::quorum::DOCTOR_REMEDY;
 use crate::workloads::ClusterPod;
 
 /// What only the API server shows.
@@ -42,5 +46,21 @@ pub fn explain(report: &mut DoctorReport, agents: &[AgentReport], facts: Option<
 
     disk::add_held_changes(&mut report.all, &snapshots);
     report.all.extend(agents::unexplained_health(agents, &report.all, now));
+    avoid_circles(&mut report.all, &snapshots);
     restart_advice::withdraw_harmful_restarts(&mut report.all, &snapshots, now);
+}
+
+/// `status` refers to `doctor` for some conditions, so their findings must not refer back.
+fn avoid_circles(findings: &mut [DoctorFinding], snapshots: &[&Snapshot]) {
+    let conditions = snapshots.iter().flat_map(|snapshot| &snapshot.conditions);
+    let referred = conditions.filter(|one| one.remedy.as_ref().is_some_and(|remedy| remedy.as_str() == DOCTOR_REMEDY));
+    let reasons = BTreeSet::from_iter(referred.map(|condition| &condition.reason));
+    for finding in findings.iter_mut().filter(|finding| finding.next == Some(NextCommand::Status)) {
+        if finding.reason == Reason::DeclarationNotApplied {
+            // Its cause has the fix.
+            finding.next = None;
+        } else if reasons.contains(&finding.reason) {
+            finding.next = Some(if finding.pod.is_some() { NextCommand::Describe } else { NextCommand::Events });
+        }
+    }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::base::Reason;
-use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity};
+use crate::diagnosis::{DoctorFinding, DoctorLocation, DoctorReport, DoctorSeverity, without_secrets};
 use crate::doctor;
 use crate::doctor::{DoctorView, SIGNER, WEBHOOK};
 use crate::kubernetes::{
@@ -17,9 +17,10 @@ use crate::kubernetes::{
     SYSTEM_NAMESPACE,
 };
 use crate::program::{CommandError, CommandOutput, OutputFormat};
-use crate::session::{ClusterArgs, ClusterSession, CommandAccess, for_first_request, with_api};
+use crate::session::{ClusterArgs, ClusterSession, CommandAccess, FEW_LOG_LINES, for_first_request, with_api};
 use crate::state::COMPONENT;
 use crate::webhook::PROBE_NAME;
+use crate::workloads::ClusterPod;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -29,7 +30,8 @@ use crate::webhook::PROBE_NAME;
 The command changes nothing. To test the webhook, it sends a ConfigMap as a dry run to the namespace. \
 docs/reference/messages.md has a remedy for each reason. To check a Kafka cluster, use doctor.
 Required permissions: get deployments, leases and configmaps in kraftlet-system; get both kinds of \
-webhook configurations; create configmaps in the namespace; for more details, list pods in all namespaces.
+webhook configurations; create configmaps in the namespace; for more details, list pods in all namespaces, and get \
+pods/log in kraftlet-system.
 Exit codes: 0 no findings, or only warnings; 1 there is a critical finding; \
 2 something could not be checked; 64 wrong usage.")]
 pub(crate) struct KubectlCheckArgs {
@@ -190,10 +192,29 @@ async fn check_webhook(api: &ApiClient, mutating: &Value, now: SystemTime, repor
 
 async fn check_signer(api: &ApiClient, now: SystemTime, report: &mut DoctorReport) -> ApiResult<()> {
     let lease = api.find::<Value>(&ApiResource::LEASES.named(SYSTEM_NAMESPACE, SIGNER_LEASE)?).await?;
-    report.add_check(doctor::check_signer_leader(&lease.unwrap_or_default(), now));
+    let mut finding = doctor::check_signer_leader(&lease.unwrap_or_default(), now);
+    if let Some(missing) = finding.take_if(|found| found.reason == Reason::SignerLeaderMissing) {
+        // It is only evidence, so the log may be unreadable.
+        finding = Some(missing.with_evidence_lines(last_signer_warning(api).await.unwrap_or_default()));
+    }
+    report.add_check(finding);
     let ca = api.find::<Value>(&ApiResource::CONFIG_MAPS.named(SYSTEM_NAMESPACE, SERVING_CA_CONFIG_MAP)?).await?;
     report.add_check(doctor::check_signer_ca(&ca.unwrap_or_default(), now));
     Ok(())
+}
+
+/// A full etcd or a missing permission shows only there.
+async fn last_signer_warning(api: &ApiClient) -> ApiResult<Option<String>> {
+    let selector = format!("{COMPONENT}=signer");
+    let pods: Vec<ClusterPod> = api.list(&ApiResource::PODS.in_namespace(SYSTEM_NAMESPACE)?, &selector).await?;
+    for pod in pods.iter().filter(|pod| pod.is_running("signer")) {
+        let path =
+            ApiResource::PODS.named(SYSTEM_NAMESPACE, pod.name())?.container_log("signer", false, FEW_LOG_LINES)?;
+        if let Some(line) = api.get_text(&path).await?.lines().rfind(|line| line.contains("WARN")) {
+            return Ok(Some(format!("last warning of {}: {}", pod.name(), without_secrets(line))));
+        }
+    }
+    Ok(None)
 }
 
 async fn may_create(api: &ApiClient, group: &str, resource: &str) -> ApiResult<Option<DoctorFinding>> {

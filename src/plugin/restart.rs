@@ -413,7 +413,7 @@ impl RollingRestart<'_> {
         // The new pod needs a certificate. The nodes renew in turn, so only another one may have noticed a failure.
         let pods = self.observe_pods().await.unwrap_or_default();
         let others = pods.iter().filter_map(|pod| pod.status.as_ref().ok());
-        if others.chain(sick).any(|snapshot| has_failing_source(snapshot, now)) {
+        if has_failing_source(&Vec::from_iter(others.chain(sick)), now) {
             return cause.to_owned();
         }
         format!("{cause}; if only a restart of this pod helps, see {STOP_ANYWAY}")

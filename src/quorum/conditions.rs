@@ -17,7 +17,7 @@ use crate::quorum::voters::join_ids;
 pub const REMEDIES: [&str; 3] = [DOCTOR, STATUS, PODS];
 
 /// Runs every check again and names causes.
-const DOCTOR: &str = "kraftlet doctor";
+pub(crate) const DOCTOR: &str = "kraftlet doctor";
 
 /// Shows the reports of all agents side by side.
 pub const STATUS: &str = "kraftlet status --all";

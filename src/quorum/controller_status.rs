@@ -105,7 +105,13 @@ impl ControllerStatusEvaluator {
                 && listed != on_disk
             {
                 let found = format!("leader {leader} lists voter {node_id} with directory id {listed}");
-                return (ControllerStatus::LostIdentity, format!("{found}, but this disk has {on_disk}"));
+                let mut message = format!("{found}, but this disk has {on_disk}");
+                if matches!(voter.status, VoterStatus::CaughtUp | VoterStatus::Leader) && report.own_observer.is_none()
+                {
+                    message += ". That voter is caught up, so Kafka may see a different disk from its agent: if this \
+                                lasts, give the node a new pod with kubectl kraftlet restart";
+                }
+                return (ControllerStatus::LostIdentity, message);
             }
             let is_stalled = history.timeline.age(end_since) > config.wedged_after();
             return status_of_voter(voter, is_stalled, report.epoch, &of);

@@ -32,6 +32,7 @@ mod pollers;
 #[cfg(test)]
 mod scenarios;
 
+pub(crate) use conditions::DOCTOR as DOCTOR_REMEDY;
 pub use conditions::{REMEDIES, STATUS, condition_with_remedy, quorum_conditions};
 pub use durable_ends::DurableEnds;
 pub use evaluator::{QuorumEvaluator, describe_disagreement};

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Deserializer};
 
-use crate::base::reporting::json_format;
+use crate::base::reporting::{BoundedText, json_format};
 use crate::kubernetes::OwnerReference;
 use crate::workloads::bounded;
 
@@ -23,6 +23,8 @@ pub struct KnownMetadata {
     #[serde(with = "json_format")]
     pub deletion_timestamp: Option<SystemTime>,
     deletion_grace_period_seconds: Option<u64>,
+    #[serde(deserialize_with = "bounded::list")]
+    pub finalizers: Vec<BoundedText>,
     pub labels: KnownLabels,
     pub annotations: KnownAnnotations,
     #[serde(rename = "ownerReferences", deserialize_with = "controlling_owner")]

@@ -9,6 +9,7 @@ use crate::diagnosis::{
 };
 use crate::doctor::checks::kafka_log;
 use crate::doctor::checks::kafka_log::LoggedError;
+use crate::health;
 use crate::health::Snapshot;
 use crate::kubernetes::{ApiError, ContainerExit, ExitSequel, INIT_CONTAINER, SIDECAR_CONTAINER};
 use crate::workloads::ClusterPod;
@@ -37,6 +38,10 @@ const SIGKILL_EXIT_CODE: i32 = 137;
 
 /// `init` ends with this code while it waits for something.
 const RETRY_EXIT_CODE: i32 = 1;
+
+/// With `OnRootMismatch`, which the injection sets, a new pod does not repair the files below the root of a volume.
+const OWNER_REMEDY: &str = "if files on the disk belong to another user, set `fsGroupChangePolicy: Always` in the pod's \
+                            securityContext for one start, and delete the pod";
 
 /// The faults of a pod. One that is being deleted has none: its containers are stopped on purpose.
 pub fn container_faults(pod: &ClusterPod, now: SystemTime) -> Vec<ContainerFault> {
@@ -77,6 +82,16 @@ impl ContainerFault {
                 (&exit.container, exit.is_previous())
             }
             Self::KafkaNotReady(container) => (container, false),
+        }
+    }
+
+    /// A Kafka that serves again explains no other finding, even if Kubernetes does not report its pod as ready.
+    pub fn consider_status(&mut self, snapshot: &Snapshot, now: SystemTime) {
+        if let Self::KafkaFailed(exit, severity) = self
+            && exit.sequel == ExitSequel::Running
+            && health::readyz(snapshot, now).failures().is_empty()
+        {
+            *severity = DoctorSeverity::Warning;
         }
     }
 
@@ -188,7 +203,8 @@ fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &Contai
     };
     // The exceptions that are nearest to the root cause name the file or the port.
     let context = lines.iter().rev().skip(1).take(3).rev();
-    finding.with_evidence_lines(context)
+    let is_denied = lines.iter().any(|line| line.as_str().contains("AccessDeniedException"));
+    finding.with_evidence_lines(context).with_evidence_lines(is_denied.then_some(OWNER_REMEDY))
 }
 
 /// The finding about a running Kafka that the other nodes do not accept.

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::base::reporting::BoundedText;
 use crate::base::{Reason, system_time};
 use crate::diagnosis::{CheckedObject, DoctorArea, DoctorFinding, NextCommand};
 use crate::kubernetes::{ApiResult, MachineObject};
@@ -32,7 +33,12 @@ pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: 
     let found = match (fault, overdue) {
         (Some(cause), overdue) => object.critical(Reason::MachineNotReady, cause).with_evidence_lines(overdue),
         (None, Some(overdue)) if machine.is_ok() => {
-            let cause = format!("{overdue}; its machine is ready, so a finalizer or a volume may hold it");
+            let cause = match Vec::from_iter(pod.metadata.finalizers.iter().map(BoundedText::as_str)).join(", ") {
+                finalizers if finalizers.is_empty() => {
+                    format!("{overdue}; it has no finalizer, so a volume may hold it")
+                }
+                finalizers => format!("{overdue}; it waits for its finalizers: {finalizers}"),
+            };
             return Some(object.critical(Reason::PodTerminating, cause).with_next(NextCommand::Describe));
         }
         (None, Some(overdue)) => object.critical(Reason::PodTerminating, format!("{overdue}; its machine may be down")),

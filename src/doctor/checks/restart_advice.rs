@@ -9,6 +9,7 @@ use crate::base::Reason;
 use crate::base::reporting::BoundedText;
 use crate::diagnosis::{DoctorArea, DoctorFinding, DoctorSeverity, FaultStage, NextCommand, StopAdvice};
 use crate::health::{CertificateSnapshot, START_REFUSALS, Snapshot};
+use crate::pki::MAX_BACKDATED_BY;
 
 pub(crate) const FROZEN_REMEDY: &str =
     "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
@@ -55,7 +56,7 @@ const SOURCE_ERRORS: &[Reason] = &[
 /// `findings` are those of all checks.
 pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&Snapshot], now: SystemTime) {
     // Then no restart helps, not even that of a node that hangs or is cut off.
-    let has_failed = snapshots.iter().any(|snapshot| has_failing_source(snapshot, now));
+    let has_failed = has_failing_source(snapshots, now);
     if has_failed || findings.iter().any(is_service_down) {
         let obstacle = if has_failed { "the certificate source fails" } else { "a new pod could not start" };
         for finding in findings.iter_mut().filter(|finding| advises_restart(finding) || offers_stop(finding)) {
@@ -86,22 +87,30 @@ pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&S
 
 /// Whether a pod that is deleted now could not start again.
 pub(crate) fn new_pod_would_fail(findings: &[DoctorFinding], snapshots: &[&Snapshot], now: SystemTime) -> bool {
-    findings.iter().any(prevents_new_pods) || snapshots.iter().any(|snapshot| has_failing_source(snapshot, now))
+    findings.iter().any(prevents_new_pods) || has_failing_source(snapshots, now)
 }
 
-/// Whether the last renewal has failed at the source, or the source has not replaced an expired leaf.
-pub(crate) fn has_failing_source(snapshot: &Snapshot, now: SystemTime) -> bool {
+/// Whether the source has not replaced an expired leaf, or has failed a renewal and issued nothing since.
+pub(crate) fn has_failing_source(snapshots: &[&Snapshot], now: SystemTime) -> bool {
     // A copy of a store shows nothing about its source, and only a new pod gets a new one.
-    if snapshot.conditions.iter().any(|condition| condition.reason == Reason::StoreNotUpdated) {
-        return false;
-    }
-
+    let has_copy = |snapshot: &Snapshot| snapshot.conditions.iter().any(|one| one.reason == Reason::StoreNotUpdated);
     let is_failing = |certificate: &CertificateSnapshot| {
-        let reason = certificate.last_renewal.as_ref().and_then(|last| last.reason.known());
         let is_expired = certificate.installed.as_ref().is_some_and(|leaf| leaf.not_after <= now);
-        is_expired || reason.is_some_and(|reason| SOURCE_ERRORS.contains(&reason))
+        let error =
+            certificate.last_renewal.as_ref().filter(|last| SOURCE_ERRORS.iter().any(|one| last.reason == *one));
+        is_expired || error.is_some_and(|error| !is_issued_since(snapshots, &certificate.name, error.ended_at))
     };
-    snapshot.certificates.iter().any(is_failing)
+    snapshots.iter().filter(|snapshot| !has_copy(snapshot)).flat_map(|snapshot| &snapshot.certificates).any(is_failing)
+}
+
+/// Whether any node has got a new leaf of this certificate since that time, by a renewal or with a new pod.
+fn is_issued_since(snapshots: &[&Snapshot], name: &BoundedText, time: SystemTime) -> bool {
+    snapshots.iter().any(|snapshot| {
+        let Some(certificate) = snapshot.certificates.iter().find(|one| one.name == *name) else { return false };
+        let installed_at = certificate.last_renewal.as_ref().map_or(snapshot.agent.started_at, |last| last.ended_at);
+        let is_new = certificate.installed.as_ref().is_some_and(|leaf| leaf.not_before + MAX_BACKDATED_BY > time);
+        certificate.attempts == 0 && installed_at > time && is_new
+    })
 }
 
 /// The plugin's doctor withdraws advice again after its later checks. The first warning stays.
@@ -199,9 +208,27 @@ mod tests {
     #[test]
     fn expired_copy_of_a_store_is_no_failure_of_its_source() {
         let mut snapshot = full_snapshot();
-        assert!(has_failing_source(&snapshot, at(600)));
+        assert!(has_failing_source(&[&snapshot], at(600)));
         snapshot.conditions[0].reason = Reason::StoreNotUpdated.into();
-        assert!(!has_failing_source(&snapshot, at(600)));
+        assert!(!has_failing_source(&[&snapshot], at(600)));
+    }
+
+    #[test]
+    fn newer_leaf_on_any_node_clears_an_error_of_the_source() {
+        let mut failed = full_snapshot();
+        let error = failed.certificates[0].last_renewal.as_mut().unwrap();
+        (error.reason, error.ended_at) = (Reason::SignerUnreachable.into(), at(30));
+        let check = |started_at, not_before, want| {
+            let mut other = full_snapshot();
+            other.agent.started_at = started_at;
+            (other.certificates[0].last_renewal, other.certificates[0].attempts) = (None, 0);
+            other.certificates[0].installed.as_mut().unwrap().not_before = not_before;
+            assert_eq!(has_failing_source(&[&failed, &other], at(60)), want);
+        };
+        check(at(40), at(40) - MAX_BACKDATED_BY, false);
+        check(at(20), at(20), true);
+        // Only the agent's container has restarted.
+        check(at(40), at(0) - MAX_BACKDATED_BY, true);
     }
 
     fn kafka(pod: &str) -> CheckedObject {

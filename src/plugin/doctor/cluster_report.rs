@@ -30,12 +30,18 @@ pub(super) async fn check_cluster(session: &ClusterSession, orders_port: u16) ->
 
 async fn observe(session: &ClusterSession) -> ObservedCluster<'_> {
     let mut of_workloads = DoctorReport::default();
-    let (mut agents, faults, machines, outdated_pods) = tokio::join!(
+    let (mut agents, mut faults, machines, outdated_pods) = tokio::join!(
         agents::query_agents(session, session.pods.iter()),
         logs::read_faults(session),
         Machines::read(session),
         stateful_sets::check_stateful_sets(session, &mut of_workloads)
     );
+
+    for logged in &mut faults {
+        if let Some(snapshot) = snapshot_of(logged.pod, &doctor::snapshots(&agents)) {
+            logged.fault.consider_status(snapshot, SystemTime::now());
+        }
+    }
 
     let mut of_dependencies = DoctorReport::default();
     let settings = dependencies::check_settings(session, &doctor::snapshots(&agents), &mut of_dependencies).await;

@@ -63,7 +63,10 @@ fn dead_machine_is_named_with_its_remedy() {
 #[test]
 fn pod_that_stays_terminating_names_its_machine() {
     let proxied = cluster_with_terminating_pod();
-    check_first(&proxied, 1, "PodTerminating", "a finalizer", "kubectl describe pod events-1 --namespace prod");
+    let describe = "kubectl describe pod events-1 --namespace prod";
+    check_first(&proxied, 1, "PodTerminating", "it has no finalizer", describe);
+    edit_pod(&proxied, "events-1", |pod| pod["metadata"]["finalizers"] = json!(["example.com/backup"]));
+    check_first(&proxied, 1, "PodTerminating", "its finalizers: example.com/backup", describe);
     proxied.objects.set_refusal(MACHINE, 403, "forbidden");
     let all = check_first(&proxied, 1, "PodTerminating", "its machine may be down", REPLACE);
     assert_eq!(all[0]["subject"], "events-1: machine worker-1");

@@ -294,6 +294,32 @@ fn crash_of_a_ready_pod_is_a_warning_for_an_hour() {
 }
 
 #[test]
+fn kafka_that_serves_again_explains_no_other_finding() {
+    let proxied = cluster();
+    proxied.objects.edit(POD, |pod| {
+        pod["status"]["conditions"][0]["status"] = json!("False");
+        pod["status"]["containerStatuses"][0]["lastState"] = terminated(137, "Error", 2);
+    });
+    let found =
+        Vec::from_iter(findings(&proxied, 1).iter().map(|one| format!("{} {}", one["severity"], one["reason"])));
+    assert_eq!(found, [r#""critical" "PodNotReady""#, r#""warning" "KafkaEnded""#]);
+}
+
+#[test]
+fn doctor_does_not_refer_back_to_a_status_that_refers_to_it() {
+    let proxied = cluster();
+    let now = SystemTime::now();
+    let declaration =
+        HealthCondition::new(Reason::DeclarationNotApplied, "topic a is rejected", now, now + Duration::from_hours(1));
+    let mut clock =
+        HealthCondition::new(Reason::ClockNotSynchronized, "it differs", now, now + Duration::from_hours(1));
+    clock.remedy = Some(BoundedText::new("kraftlet doctor"));
+    edit_status(&proxied, "events-0", |snapshot| snapshot.conditions.extend([declaration, clock]));
+    let next = Vec::from_iter(findings(&proxied, 0).into_iter().map(|mut one| one["next"].take()));
+    assert_eq!(next, [json!("kubectl describe pod events-0 --namespace prod"), Json::Null]);
+}
+
+#[test]
 fn error_of_init_explains_the_pod_and_its_agent() {
     let proxied = cluster_with_unready_pod();
     let mut last_state = terminated(2, "Error", 2);

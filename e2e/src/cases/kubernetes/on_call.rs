@@ -44,10 +44,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
 
 fn without_signer(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     let host = &kafka.cluster.node.machine.host;
-    let path = "-o=jsonpath={.items[*].status.podIP}";
-    let pods = ["-n", SYSTEM_NAMESPACE, "get", "pods", "-l", "kraftlet.dev/component=signer", path];
-    let signers = kafka.cluster.kubectl(&pods)?.trim().replace(' ', ",");
-    let rule = format!("FORWARD -d {signers} -p tcp --dport 9643 -j DROP");
+    let rule = rule_against_signer(kafka)?;
     host.run_script(&format!("iptables -t mangle -I {rule}"))?;
 
     // The short limits end before the agent's own, and the long ones after it.
@@ -61,6 +58,13 @@ fn without_signer(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> 
     reader.run(&format!("kubectl kraftlet {ROTATE} --timeout 5m\n"), "the CA is now")?;
     kafka.renew_all()?;
     kafka.expect_healthy()
+}
+
+fn rule_against_signer(kafka: &KafkaPods<'_>) -> Result<String> {
+    let path = "-o=jsonpath={.items[*].status.podIP}";
+    let pods = ["-n", SYSTEM_NAMESPACE, "get", "pods", "-l", "kraftlet.dev/component=signer", path];
+    let signers = kafka.cluster.kubectl(&pods)?.trim().replace(' ', ",");
+    Ok(format!("FORWARD -d {signers} -p tcp --dport 9643 -j DROP"))
 }
 
 fn resized_pod(kafka: &KafkaPods<'_>) -> Result<()> {
@@ -85,7 +89,19 @@ fn empty_run_folder(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
     kafka.expect_replaced(pod, &uid)
 }
 
+/// Two earlier faults must not hide the cure: a failed renewal, and a Kafka that was killed on two nodes.
 fn stuck_readiness(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
+    // The rule keeps this agent from clearing its own error.
+    let host = &kafka.cluster.node.machine.host;
+    let rule = format!("{} -s {}", rule_against_signer(kafka)?, kafka.field("pod", "events-0", "{.status.podIP}")?);
+    host.run_script(&format!("iptables -t mangle -I {rule}"))?;
+    reader.run("! kubectl kraftlet renew events-0 --wait --timeout 60s\n", "the signer")?;
+    for pod in ["events-1", "events-2"] {
+        kafka.cluster.kill_container(&kafka.field("pod", pod, "{.status.containerStatuses[0].containerID}")?)?;
+    }
+    kafka.expect_findings(&["KafkaEnded"])?;
+    kafka.expect_ready()?;
+
     let patch = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}}).to_string();
     let mut uids = Vec::new();
     for pod in &kafka.pods {
@@ -100,18 +116,29 @@ fn stuck_readiness(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()>
         Ok(())
     })?;
 
-    let cure = expect_first_finding(kafka, "PodNotReady", "Kubernetes holds the pod as not ready")?;
+    expect_first_finding(kafka, "PodNotReady", "do not restart this pod while the certificate source fails")?;
+    let cure = kafka.context.eventually("a renewal on another node clears the error", || {
+        kafka.expect_plugin_succeeds(&["renew", "events-1", "--wait"])?;
+        let next = first_finding(kafka, "PodNotReady", "Kubernetes holds the pod as not ready")?;
+        ensure!(next.contains("rollout restart"), "it advises {next}");
+        Ok(next)
+    })?;
+    host.run_script(&format!("iptables -t mangle -D {rule}"))?;
     reader.run(&format!("{cure}\nkubectl rollout status statefulset events --timeout=10m\n"), "restarted")?;
     kafka.pods.iter().zip(&uids).try_for_each(|(pod, uid)| kafka.expect_replaced(pod, uid))
 }
 
 /// Returns the next command of that finding, which must be critical.
 fn expect_first_finding(kafka: &KafkaPods<'_>, reason: &str, cause: &str) -> Result<String> {
-    kafka.context.eventually(&format!("the first finding of doctor is {reason}"), || {
-        let report: Value = serde_json::from_str(&kafka.run_plugin(&["doctor", "-o", "json"])?.stdout)?;
-        let first = &report["findings"][0];
-        let has_cause = first["cause"].as_str().is_some_and(|found| found.contains(cause));
-        ensure!(first["reason"] == reason && first["severity"] == "critical" && has_cause, "it is {first}");
-        first["next"].as_str().map(str::to_owned).context("it has no next command")
-    })
+    kafka
+        .context
+        .eventually(&format!("the first finding of doctor is {reason}"), || first_finding(kafka, reason, cause))
+}
+
+fn first_finding(kafka: &KafkaPods<'_>, reason: &str, cause: &str) -> Result<String> {
+    let report: Value = serde_json::from_str(&kafka.run_plugin(&["doctor", "-o", "json"])?.stdout)?;
+    let first = &report["findings"][0];
+    let has_cause = first["cause"].as_str().is_some_and(|found| found.contains(cause));
+    ensure!(first["reason"] == reason && first["severity"] == "critical" && has_cause, "it is {first}");
+    first["next"].as_str().map(str::to_owned).context("it has no next command")
 }
