@@ -74,11 +74,11 @@ mod tests {
         for replicas in [3, 5] {
             let new = cluster(replicas, "").with_identity(identity.clone()).unwrap();
             assert_eq!(new.quorum, QuorumVoters::Dynamic(identity.initial_controllers.clone()));
-            assert_eq!((new.required_id().unwrap(), new.is_formed()), (&identity.cluster_id, false));
+            assert_eq!((new.required_id().unwrap(), new.is_formed()), (&identity.cluster_id, Ok(false)));
         }
         assert_eq!(identity.initial_controllers.len(), 3);
         let formed = cluster(2, "").with_identity(ClusterIdentity::of_formed_cluster(identity.cluster_id)).unwrap();
-        assert_eq!((formed.is_formed(), formed.quorum), (true, QuorumVoters::Dynamic(BTreeMap::new())));
+        assert_eq!((formed.is_formed(), formed.quorum), (Ok(true), QuorumVoters::Dynamic(BTreeMap::new())));
     }
 
     #[test]
@@ -98,7 +98,7 @@ mod tests {
             ("formed: true", unformed, true),
         ] {
             let own = cluster(1, &format!("clusterId: {ID}\n{more}")).with_identity(record.clone()).unwrap();
-            assert_eq!((own.required_id().unwrap().as_str(), own.is_formed()), (ID, want), "{more} {record:?}");
+            assert_eq!((own.required_id().unwrap().as_str(), own.is_formed()), (ID, Ok(want)), "{more} {record:?}");
         }
     }
 

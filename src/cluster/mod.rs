@@ -114,7 +114,7 @@ pub use live_properties::{
 };
 pub use login_findings::{OPEN_LOGIN_REASONS, login_findings};
 pub(crate) use model::EXAMPLE_HOST_IP;
-pub use model::{Cluster, ClusterNode, QuorumVoters};
+pub use model::{Cluster, ClusterNode, QuorumVoters, RecordNotRead};
 pub use node_properties::{CheckedProperties, node_properties, pool_warnings};
 pub(crate) use node_properties::{INIT_WILL_REFUSE, new_cluster_warning, pool_token_defects};
 pub use parse::{max_memory_bytes, parse_known_settings, parse_settings, settings_schema};

@@ -61,7 +61,7 @@ pub struct Cluster {
     pub cluster_domain: String,
     /// The Service of the ready brokers.
     pub bootstrap_service: Option<String>,
-    pub(super) formed: FormedMark,
+    pub(super) formed: Result<bool, RecordNotRead>,
     pub format_empty_disk_of: Vec<AcceptedLoss>,
     pub membership: MembershipSettings,
     pub authorizer: Authorizer,
@@ -75,13 +75,9 @@ pub struct Cluster {
     pub consumer_lag_metrics: bool,
 }
 
-/// Whether the quorum has had a leader. The settings alone can only show that it has.
+/// The settings do not mark the cluster as formed, and the webhook's record may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FormedMark {
-    Formed,
-    NotFormed,
-    RecordNotRead,
-}
+pub struct RecordNotRead;
 
 /// How the nodes find the voters of the quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,23 +164,17 @@ impl Cluster {
     /// Takes only the mark from the record, which is `None` if it does not exist.
     pub fn set_mark_of(&mut self, record: Option<&ClusterIdentity>) {
         let is_own = |record: &ClusterIdentity| self.cluster_id.as_ref().is_none_or(|id| *id == record.cluster_id);
-        let is_formed = self.is_formed() || record.is_some_and(|record| record.formed && is_own(record));
-        self.formed = if is_formed { FormedMark::Formed } else { FormedMark::NotFormed };
+        self.formed = Ok(self.formed == Ok(true) || record.is_some_and(|record| record.formed && is_own(record)));
     }
 
     /// For a cluster that has recovered its quorum, or that must be treated as formed.
     pub fn set_formed(&mut self) {
-        self.formed = FormedMark::Formed;
+        self.formed = Ok(true);
     }
 
-    /// Whether the quorum is known to have had a leader. A program that can read the record does that first.
-    pub fn is_formed(&self) -> bool {
-        self.formed == FormedMark::Formed
-    }
-
-    /// Whether the record could still change [`Self::is_formed`].
-    pub fn needs_record(&self) -> bool {
-        self.formed == FormedMark::RecordNotRead
+    /// Whether the quorum has had a leader. Unless the settings say so, there is no answer before the record is read.
+    pub fn is_formed(&self) -> Result<bool, RecordNotRead> {
+        self.formed
     }
 
     /// Whether `storage.formatEmptyDiskOf` has an entry for this pod that holds now.
@@ -195,7 +185,7 @@ impl Cluster {
     /// Whether a node with an empty disk would take this cluster for a new one, and so could erase the other replicas.
     /// Without a `clusterId` the webhook admits no pod before it has updated the record.
     pub fn lacks_formed_mark(&self) -> bool {
-        self.has_own_id && !self.is_formed() && !self.is_single_node()
+        self.has_own_id && self.formed != Ok(true) && !self.is_single_node()
     }
 
     pub fn is_single_node(&self) -> bool {

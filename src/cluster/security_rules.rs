@@ -167,7 +167,8 @@ impl PropertyCheck<'_> {
         let defect = if mechanism.is_scram() {
             let mut users = self.cluster.scram_users.iter();
             // Kafka's tools may have added the user to a running cluster.
-            let exists = self.cluster.is_formed() || users.any(|one| one.name == user && one.mechanism == mechanism);
+            let exists =
+                self.cluster.is_formed() == Ok(true) || users.any(|one| one.name == user && one.mechanism == mechanism);
             (!exists).then(|| format!("scramUsers does not have the JAAS line's user {user:?} with {mechanism}"))
         } else {
             let may_match = |known: &str| known == password || known.contains("${") || password.contains("${");

@@ -13,7 +13,7 @@ use crate::cluster::client_settings::ClientFinding;
 use crate::cluster::declared_topics::DeclaredTopics;
 use crate::cluster::finding::{EntryFindings, MAX_FINDINGS, SettingsFinding};
 use crate::cluster::listener::Listener;
-use crate::cluster::model::{Cluster, FormedMark, QuorumVoters, Templates};
+use crate::cluster::model::{Cluster, QuorumVoters, RecordNotRead, Templates};
 use crate::cluster::pool::{MAX_REPLICAS, Pool, end_before_next_pool};
 use crate::cluster::property_keys;
 use crate::cluster::settings::{Authorizer, ClusterSettings, MembershipMode, QuorumKind};
@@ -65,7 +65,7 @@ pub(crate) fn validate(settings: ClusterSettings, root: &YamlNode) -> Result<Clu
             namespace: settings.namespace,
             cluster_domain: settings.cluster_domain,
             bootstrap_service: settings.bootstrap_service,
-            formed: if settings.formed { FormedMark::Formed } else { FormedMark::RecordNotRead },
+            formed: if settings.formed { Ok(true) } else { Err(RecordNotRead) },
             membership: settings.membership,
             authorizer: settings.authorizer,
             super_users: settings.super_users,

@@ -12,6 +12,7 @@ use crate::cluster::{AcceptedLoss, ClusterIdentity};
 use crate::kafka::{ClusterId, MetaProperties};
 use crate::kubernetes::CLUSTER_ANNOTATION;
 use crate::node::NodeInputs;
+use crate::operations::recovery::mount_advice;
 use crate::program::CommandError;
 use crate::state;
 use crate::state::{RecoveryRecord, STATE_CONFIG_MAP, StateRecord};
@@ -33,7 +34,8 @@ impl RefusedStart<'_> {
         let advice = error.reasons().map(|reason| self.advice(reason)).find(|advice| !advice.is_empty());
         let mut lines = advice.unwrap_or_default();
         if error.reasons().any(is_about_empty_disk) {
-            lines.splice(..0, self.for_own_directory());
+            let check_mounts = || mount_advice(&self.inputs.node.pod.to_string(), &self.inputs.namespace_flag());
+            lines.insert(0, self.for_own_directory().unwrap_or_else(check_mounts));
             lines.extend(self.for_lapsed_entry());
         }
         lines.into_iter().map(|line| Severity::Note.label(line)).collect()
@@ -50,12 +52,9 @@ impl RefusedStart<'_> {
             },
             Reason::MetadataVersionTooNew => self.for_unused_disk(),
             Reason::RecoveryRecordMissing => self.for_lost_recovery(),
-            Reason::RecoveryNeeded => vec![format!(
-                "if this is a restore, give the quorum its new addresses: `kubectl kraftlet recover-quorum{} --cluster {} \
-                 --confirm`",
-                self.inputs.namespace_flag(),
-                self.inputs.cluster.name
-            )],
+            Reason::RecoveryNeeded => {
+                vec![format!("if this is a restore, give the quorum its new addresses: `{}`", self.recovery_command())]
+            }
             Reason::SignerNotTrusted => vec![format!(
                 "if kraftlet was installed again after this pod was created: `kubectl delete pod {}{}`",
                 self.inputs.node.pod,
@@ -77,11 +76,22 @@ impl RefusedStart<'_> {
                     .flatten()
                     .collect()
             }
-            Reason::EmptyDiskVotersBehind | Reason::EmptyDiskPartitionsAtRisk => {
-                Vec::from_iter(self.for_ordered_start())
+            Reason::EmptyDiskVotersBehind => Vec::from_iter(self.for_ordered_start()),
+            Reason::EmptyDiskPartitionsAtRisk => {
+                let election = format!(
+                    "if the disk is lost, and partitions have no leader although all other brokers run, elect their most \
+                     complete replicas with `{}`. Records that only the lost disk had are then gone",
+                    self.recovery_command()
+                );
+                [election].into_iter().chain(self.for_ordered_start()).collect()
             }
             _ => Vec::new(),
         }
+    }
+
+    fn recovery_command(&self) -> String {
+        let name = &self.inputs.cluster.name;
+        format!("kubectl kraftlet recover-quorum{} --cluster {name} --confirm", self.inputs.namespace_flag())
     }
 
     fn for_own_directory(&self) -> Option<String> {
@@ -110,7 +120,7 @@ impl RefusedStart<'_> {
         let cluster = &self.inputs.cluster;
         if cluster.has_own_id {
             let mut advice = Vec::new();
-            if !cluster.is_formed() {
+            if !self.inputs.is_formed() {
                 advice = self.for_former_cluster();
             }
             let with_its_id = "do not delete the disk. If it has run with kraftlet, continue with its data: set \
@@ -125,10 +135,10 @@ impl RefusedStart<'_> {
             let command = command_to_mark(self.inputs, cluster_id);
             advice.push(format!("do not delete the disk. If all disks are of that cluster, continue it: `{command}`"));
             advice.push(REVOCATIONS_MISSING.to_owned());
-        } else if !cluster.is_formed() {
+        } else if !self.inputs.is_formed() {
             advice.push(format!("this disk has no records. Only if no disk has any: {}", self.steps_to_start_anew()));
         }
-        if cluster.is_formed() {
+        if self.inputs.is_formed() {
             advice.push(format!(
                 "if the other nodes run, attach the right volume, or replace this one: `kubectl kraftlet replace {}{}`",
                 self.inputs.node.pod,
@@ -205,7 +215,7 @@ impl RefusedStart<'_> {
             format!("`kubectl kraftlet doctor{flag} --cluster {name}` checks that, and prints how to start anew")
         };
         let advice = format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}");
-        cluster.is_formed().then_some(advice)
+        self.inputs.is_formed().then_some(advice)
     }
 
     fn foreign_id(&self) -> Option<ClusterId> {

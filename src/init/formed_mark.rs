@@ -41,7 +41,7 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     );
 
     let mut ways = Vec::new();
-    if !inputs.cluster.is_formed() {
+    if !inputs.is_formed() {
         ways.push(format!(
             "first mark the cluster as formed: `{}`",
             command_to_mark(inputs, inputs.cluster_id.clone())

@@ -130,7 +130,7 @@ fn with_advice(
     wanted: &DesiredStorage,
     recovery: &NodeRecovery,
 ) -> CommandError {
-    recovery.log_disk_report(inputs.cluster.is_formed(), &error);
+    recovery.log_disk_report(inputs.is_formed(), &error);
 
     let found = &node::observe_storage(wanted);
     let start = RefusedStart { inputs, found, wanted, noted_recovery: recovery.noted_record() };

@@ -43,7 +43,7 @@ impl StartRetention {
         let disk = match &noted {
             Err(_) => BrokerDisk::DamagedNote,
             Ok(_) if found.has_records() && DiskNote::read(storage).has_log_dirs() => BrokerDisk::MissingNote,
-            Ok(_) if has_partitions || !inputs.cluster.is_formed() => BrokerDisk::OfKnownPool,
+            Ok(_) if has_partitions || !inputs.is_formed() => BrokerDisk::OfKnownPool,
             Ok(_) => BrokerDisk::OfAnyPool,
         };
         let stored = match &noted {

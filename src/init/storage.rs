@@ -4,12 +4,8 @@
 
 use std::path::PathBuf;
 
-use serde_json::json;
-
 use crate::base::disk::DiskStep;
-use crate::base::reporting::ShellQuoted;
-use crate::base::{Finding, Reason, Severity};
-use crate::cluster::TOOL_SCRIPT_FILE;
+use crate::base::{Finding, Reason};
 use crate::init::broker_queries::BrokerQuery;
 use crate::init::peers;
 use crate::init::peers::{PeerTls, Peers};
@@ -20,8 +16,7 @@ use crate::node::{
 use crate::program::{CommandError, Exit};
 use crate::quorum::LogDirLock;
 use crate::storage::{
-    BrokerDiskObservation, ClusterFormation, DesiredStorage, LeaderUnknown, ObservedStorage, QuorumQueryResponse,
-    StoragePlan,
+    ClusterFormation, DesiredStorage, LeaderUnknown, ObservedStorage, QuorumQueryResponse, StoragePlan,
 };
 use crate::{node, program, quorum, storage};
 
@@ -153,30 +148,7 @@ fn check_broker_disk(
     let evidence = match dropped {
         Some(dropped) => storage::evaluate_dropped_dir(&observation)
             .map_err(|risk| dropped.refusal(inputs, Exit::Retryable, &risk))?,
-        None => storage::evaluate_broker_disk(&observation).map_err(|refusal| {
-            let notes = election_notes(inputs, &observation).unwrap_or_default();
-            CommandError::from(refusal.context(&subject)).with_notes(notes)
-        })?,
+        None => storage::evaluate_broker_disk(&observation).map_err(|refusal| refusal.context(&subject))?,
     };
     Ok(Some(Finding::note(Reason::EmptyDiskVerified, format!("{subject}, and Kafka may start: {evidence}"))))
-}
-
-/// The command for the partitions without a leader. Kafka's tool reads a list of them only from a file.
-fn election_notes(inputs: &NodeInputs, observation: &BrokerDiskObservation) -> Option<Vec<String>> {
-    let lost = observation.partitions.as_ref().ok().filter(|lost| !lost.to_elect.is_empty())?;
-    observation.quorum_leader.as_ref().ok()?;
-    let source = node::other_brokers(inputs).into_iter().find(|broker| broker.node_id == lost.source)?;
-    let run_folder = inputs.cluster.render(&inputs.cluster.templates.run_folder, &source).ok()?;
-
-    let partitions = lost.to_elect.iter().map(|(topic, index)| json!({"topic": topic, "partition": index}));
-    let list = json!({"partitions": Vec::from_iter(partitions)}).to_string();
-    let exec = source.namespace.map(|namespace| format!("kubectl exec -i {} -n {namespace} -- ", source.pod));
-    let command = format!(
-        "echo {} | {}{run_folder}/{TOOL_SCRIPT_FILE} leader-election --election-type unclean --path-to-json-file /dev/stdin",
-        ShellQuoted(&list),
-        exec.unwrap_or_default()
-    );
-    let warning = "if all other brokers run, elect leaders with the command in this log. That loses the records that only \
-                   the lost disk had, and those that the first running replica lacks";
-    Some(vec![Severity::Note.label(warning), Severity::Note.label(format_args!("`{command}`"))])
 }

@@ -71,7 +71,7 @@ impl AgentMounts {
         cluster: &Cluster,
     ) -> Result<(), InjectionRefusal> {
         let is_formed_voter =
-            cluster.is_formed() && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
+            cluster.is_formed() == Ok(true) && cluster.quorum == QuorumVoters::Static && pool.roles.is_controller();
         for volume in self.disks.iter().filter_map(|mount| text(mount, "name")) {
             let Some(kind) = kafka.ephemeral_volume_kind(volume) else { continue };
             let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
@@ -118,7 +118,7 @@ pub(crate) fn check_image_volumes(
     let message = format!("container {}: with containerd, {problem}; {want}", kafka.name);
 
     let has_owner = kafka.patch.pod.pointer("/metadata/ownerReferences").is_some();
-    if cluster.is_formed() || has_owner {
+    if cluster.is_formed() == Ok(true) || has_owner {
         kafka.patch.warnings.push(message);
         return Ok(());
     }

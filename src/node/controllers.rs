@@ -56,7 +56,7 @@ impl QuorumClientConfig {
         let mut controllers = Self::from_properties(properties, channels, inputs.login.clone());
         controllers.nodes = vec![inputs.node.clone()];
         controllers.node_config.controllers.clear();
-        controllers.node_config.formed = inputs.cluster.is_formed();
+        controllers.node_config.formed = inputs.is_formed();
         let replicas = inputs.node.pool.replicas_up_to(inputs.node.node_id).unwrap_or(0);
         Ok(controllers.with_nodes(inputs, &inputs.cluster.clone().scaled(replicas), &[])?)
     }

@@ -33,7 +33,7 @@ pub fn required_storage(inputs: &NodeInputs) -> Result<DesiredStorage, CommandEr
     // controllers run already.
     let formation = if inputs.is_loss_accepted() {
         ClusterFormation::FormedAndLossAccepted
-    } else if cluster.is_formed() {
+    } else if inputs.is_formed() {
         ClusterFormation::Formed
     } else if has_note(&inputs.run_folder, LEADER_SEEN_FILE, &inputs.cluster_id) {
         ClusterFormation::LeaderSeen

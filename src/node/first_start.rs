@@ -104,7 +104,7 @@ fn without_named_anchors(CheckedCertificate { bundle, named_anchors, .. }: &Chec
 fn is_new_cluster(inputs: &NodeInputs, plan: &StoragePlan) -> bool {
     // The brokers of a new cluster also find a leader, so only a controller can conclude that the cluster has run.
     let may_be_new = plan.is_new_cluster || !inputs.node.pool.roles.is_controller() || inputs.is_loss_accepted();
-    may_be_new && !inputs.cluster.is_formed() && plan.directories.iter().all(is_new)
+    may_be_new && !inputs.is_formed() && plan.directories.iter().all(is_new)
 }
 
 fn is_new(dir: &PlannedLogDir) -> bool {

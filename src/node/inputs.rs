@@ -207,6 +207,11 @@ fn node_inputs(cluster: Cluster, pod: PodInputs, args: &InputArgs) -> Result<Nod
 }
 
 impl NodeInputs {
+    /// The inputs include the mounted record. If they did not, only "formed" would be a safe answer.
+    pub fn is_formed(&self) -> bool {
+        self.cluster.is_formed().unwrap_or(true)
+    }
+
     /// For a command of kubectl, with a leading space. Empty outside Kubernetes.
     pub fn namespace_flag(&self) -> String {
         self.node.namespace.as_ref().map(|namespace| format!(" -n {namespace}")).unwrap_or_default()
@@ -358,9 +363,11 @@ fn parse_settings_file(path: &Path, text: &str) -> Result<Cluster, CommandError>
 /// A damaged record of a recovery shows nothing here. `init` refuses it later.
 fn with_mounted_identity(path: &Path, mut cluster: Cluster) -> Result<Cluster, CommandError> {
     let file = state::identity_file(path);
-    if cluster.needs_record() && file.exists() {
+    if cluster.is_formed().is_err() && file.exists() {
         let identity = cluster::read_file(&file).and_then(|bytes| ClusterIdentity::decode(&bytes));
         cluster = identity.and_then(|identity| cluster.with_identity(identity)).map_err(CommandError::invalid_input)?;
+    } else {
+        cluster.set_mark_of(None);
     }
     let read = |file: &PathBuf| RecoveryRecord::decode(&cluster::read_file(file)?, cluster.required_id()?);
     if StateRecord::Recovery.files(path).iter().flat_map(read).any(|record| record.epoch().is_some()) {

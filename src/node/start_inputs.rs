@@ -59,8 +59,9 @@ fn read_accepted(folder: &Path, pod: PodMetadata) -> Result<Option<NodeInputs>, 
     }
     let mut cluster = cluster::parse_settings(accepted_settings::ACCEPTED_SETTINGS_FILE, accepted.settings.as_bytes())
         .map_err(|error| ReportedError::new(Reason::SettingsInvalid, error.without_snippets()))?;
-    if let Some(identity) = accepted.identity {
-        cluster = cluster.with_identity(identity)?;
+    match accepted.identity {
+        Some(identity) => cluster = cluster.with_identity(identity)?,
+        None => cluster.set_mark_of(None),
     }
     let lines = property_lines(SERVER_PROPERTIES, &server_properties)?;
     let mut written = ServerProperties { lines, ..ServerProperties::default() };

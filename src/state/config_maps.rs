@@ -167,7 +167,7 @@ pub async fn read_identity(api: &ApiClient, cluster: &str) -> Result<Option<Clus
 
 /// The cluster with its record, if that exists. Settings with `formed: true` have all that it could add.
 pub async fn with_stored_identity(api: &ApiClient, mut cluster: Cluster) -> Result<Cluster, ReportedError> {
-    if !cluster.needs_record() {
+    if cluster.is_formed().is_ok() {
         return Ok(cluster);
     }
     let Some(identity) = read_identity(api, &cluster.name).await? else {

@@ -37,13 +37,11 @@ pub struct BrokerDiskObservation {
 pub struct LostReplicas {
     broker: NodeId,
     /// The broker that has reported them.
-    pub source: NodeId,
+    source: NodeId,
     by_leader: BTreeMap<NodeId, NameSummary>,
     /// The leaders that have responded after the partitions were read. Kafka needs 9 s to notice a stopped one.
     pub responding_leaders: BTreeSet<NodeId>,
     leaderless: NameSummary,
-    /// The first of those, each with its topic and index.
-    pub to_elect: Vec<(String, i32)>,
     still_in_sync: NameSummary,
     not_in_sync_on_source: NameSummary,
     single_replica: NameSummary,
@@ -58,9 +56,6 @@ pub struct PartitionsUnknown(pub String);
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("no controller reports a leader: {0}")]
 pub struct LeaderUnknown(pub String);
-
-/// A command with these stays below the 128 KiB of an argument of a shell. The next attempt of `init` lists the others.
-const MAX_TO_ELECT: usize = 400;
 
 /// The directories for partitions that would be formatted. In a cluster that has formed, also those of a node without any
 /// record: it may have been formatted while all others were down, and the cluster was taken for a new one.
@@ -110,7 +105,6 @@ impl LostReplicas {
             by_leader: BTreeMap::new(),
             responding_leaders: BTreeSet::new(),
             leaderless: NameSummary::default(),
-            to_elect: Vec::new(),
             still_in_sync: NameSummary::default(),
             not_in_sync_on_source: NameSummary::default(),
             single_replica: NameSummary::default(),
@@ -126,11 +120,7 @@ impl LostReplicas {
             self.not_in_sync_on_source.add(name);
         }
         match partition.leader {
-            None => {
-                self.leaderless.add(name);
-                let topic = name.rsplit_once('-').filter(|_| self.to_elect.len() < MAX_TO_ELECT);
-                self.to_elect.extend(topic.map(|(topic, _)| (topic.to_owned(), partition.index)));
-            }
+            None => self.leaderless.add(name),
             Some(leader) if leader == self.broker || partition.isr.contains(&self.broker) => {
                 self.still_in_sync.add(name);
             }

@@ -63,7 +63,7 @@ impl<'a> VariableChange<'a> {
         let own = PodLines::from([(pool.stateful_set.clone(), self.now.clone())]);
         let stored = PodLines::from_iter(others.into_iter().chain(own.clone()));
 
-        let mut findings = if self.request.old_object.is_null() && !cluster.is_formed() {
+        let mut findings = if self.request.old_object.is_null() && cluster.is_formed() != Ok(true) {
             cluster::new_cluster_dead_lines(&self.now, cluster, &stored)
         } else {
             // The chart may change the variables of the other pools after this StatefulSet.

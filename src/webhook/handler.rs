@@ -316,7 +316,7 @@ impl Webhook {
         // A pod is only the consequence of an admitted StatefulSet, and must be replaceable whatever the record says.
         if let Ok(cluster) = &mut settings
             && !is_pod
-            && cluster.needs_record()
+            && cluster.is_formed().is_err()
         {
             let mut marked = Cluster::clone(cluster);
             match change.identity(&cluster.name).await {

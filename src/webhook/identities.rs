@@ -92,7 +92,7 @@ impl FormingClusters {
             })
         };
         let is_formed = if cluster.has_own_id {
-            cluster.is_formed() || matches!(timeout(OPTIONAL_RECORD_TIMEOUT, record).await, Ok(Ok(true)))
+            cluster.is_formed() == Ok(true) || matches!(timeout(OPTIONAL_RECORD_TIMEOUT, record).await, Ok(Ok(true)))
         } else {
             record.await?
         };

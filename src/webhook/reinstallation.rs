@@ -12,7 +12,7 @@ use crate::webhook::pool_reader::has_claim;
 pub(crate) async fn warnings(api: &ApiClient, request: &AdmissionRequest, cluster: &Cluster) -> Vec<String> {
     let AdmissionRequest { object, old_object, namespace, .. } = request;
     let has_controllers = cluster.pool(object_name(object)).is_some_and(|pool| pool.roles.is_controller());
-    let is_installed_again = old_object.is_null() && cluster.is_formed();
+    let is_installed_again = old_object.is_null() && cluster.is_formed() == Ok(true);
     if !is_installed_again || !has_controllers || object.pointer("/spec/volumeClaimTemplates/0").is_none() {
         return Vec::new();
     }

@@ -64,7 +64,7 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
 
     /// A pool that has run must start again with the variables that it had.
     async fn is_reinstallation(&self, change: &VariableChange<'_>, cluster: &Cluster) -> bool {
-        if !self.request.old_object.is_null() || !cluster.is_formed() {
+        if !self.request.old_object.is_null() || cluster.is_formed() != Ok(true) {
             return false;
         }
         let pods = BTreeSet::from_iter(change.pool.pods().map(|pod| pod.to_string()));

@@ -119,7 +119,13 @@ pub(crate) fn expect_wait(
     context.verify(&format!("{pod} waits, and is not formatted"), !cluster.node(pod)?.data_folder().exists())
 }
 
-/// Runs the command of `docs/reference/repairs.md` with the files of `pod`.
+/// Whether `init` reports partitions without a leader, and prints the command for their elections.
+pub(crate) fn advises_elections(output: &str) -> bool {
+    output.contains("no leader for") && output.contains("--confirm`")
+}
+
+/// Kafka's tool stands in for `recover-quorum`, which needs pods. Both elect the same if the running replicas are equal.
+/// `kubernetes/cures` runs the printed command.
 pub(crate) fn elect_unclean_leaders(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str) -> Result<()> {
     let node = cluster.node(pod)?;
     let mut tool = cluster.release.tool(&context.testbed.cache, ELECTION_TOOL)?;

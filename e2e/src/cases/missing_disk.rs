@@ -1,13 +1,14 @@
 //! The broker that Kafka has fenced last returns without its disk, or without one of two. Kafka would elect it.
 //!
 //! Each case starts whatever `init` lets start, takes the ways out as they are printed, and then reads the records. With
-//! an earlier release in `KRAFTLET_FAULT_BINARY`, it shows the loss. A function of the shell stands in for `kubectl exec`.
+//! an earlier release in `KRAFTLET_FAULT_BINARY`, it shows the loss.
 
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use crate::cases::last_replica::{advises_elections, elect_unclean_leaders};
 use crate::cluster::TestCluster;
 use crate::cluster::settings::SmallLayout::{Combined, Dedicated};
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
@@ -20,8 +21,6 @@ const RECORDS: u32 = 300;
 const CONTROLLER: &str = "demo-0";
 const SURVIVOR: &str = "broker-0";
 const LAST: &str = "broker-1";
-
-const KUBECTL: &str = r#"kubectl() { [ "${*:1:6}" = "exec -i broker-0 -n default --" ] && "${@:7}"; }"#;
 
 pub(crate) fn cases() -> Vec<TestCase> {
     vec![
@@ -177,9 +176,9 @@ fn start_and_read(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: &[
             if let Some(line) = printed(&output, "logDirs: [") {
                 context.note(&output);
                 set_log_dirs(cluster, line)?;
-            } else if let Some(election) = printed(&output, "leader-election") {
+            } else if advises_elections(&output) {
                 context.note(&output);
-                context.note(run_tools(context, cluster, &format!("{KUBECTL}\n{election}"))?);
+                elect_unclean_leaders(context, cluster, SURVIVOR)?;
             }
             Ok(wait::holds(finished.code() == 0, || output))
         })?;

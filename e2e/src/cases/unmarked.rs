@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 
-use crate::cases::last_replica::elect_unclean_leaders;
+use crate::cases::last_replica::{advises_elections, elect_unclean_leaders};
 use crate::cluster::TestCluster;
 use crate::cluster::files::FolderContent;
 use crate::cluster::settings::SmallLayout::Combined;
@@ -135,7 +135,7 @@ fn rejoin(context: &CaseContext<'_>, cluster: &mut TestCluster, emptied: &str) -
     wait::until(&format!("init of {emptied} succeeds"), || {
         let finished = cluster.try_init(emptied, &cluster.settings_file(), &[])?;
         let output = finished.output();
-        if output.contains("--election-type unclean") {
+        if advises_elections(&output) {
             elect_unclean_leaders(context, cluster, &good[0])?;
         }
         ensure!(finished.code() == 0, "{output}");

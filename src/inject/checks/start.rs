@@ -10,7 +10,7 @@ pub(crate) fn refusals(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let mut refusals = Vec::from_iter(nodes.iter().find_map(|node| invalid_name(cluster, node)));
     refusals.extend(nodes.iter().find(|node| node.pool.roles.is_broker()).and_then(|node| nested_dir(cluster, node)));
 
-    if !cluster.is_formed()
+    if cluster.is_formed() != Ok(true)
         && let Some(Err(error)) = cluster.cluster_id.as_ref().map(|id| id.check_for_new_cluster())
     {
         refusals.push(format!("{error}; if the cluster has run, want `formed: true`"));

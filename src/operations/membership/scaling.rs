@@ -50,7 +50,7 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
     let message = if has_voters && cluster.quorum == QuorumVoters::Static {
         "the quorum is static, so its voters change only when all controllers restart. First make it dynamic with \
          kubectl kraftlet upgrade --dynamic-quorum (docs/how-to/without-helm.md)"
-    } else if has_voters && !cluster.is_formed() {
+    } else if has_voters && cluster.is_formed() != Ok(true) {
         "the cluster is not marked as formed, so new controllers could form a second quorum; want formed: true"
     } else if has_voters && cluster.membership.controllers == MembershipMode::Manual {
         "the settings have membership.controllers: manual, so no agent would change the voters; want auto"
@@ -117,7 +117,7 @@ mod tests {
             let record = cluster::ClusterIdentity::of_formed_cluster(new.required_id().unwrap().clone());
             let planned = plan(&new.with_identity(record).unwrap(), &text, Some("controller"), 3).unwrap();
             let changed = cluster::parse_settings("cluster.yaml", planned.settings.unwrap().as_bytes()).unwrap();
-            assert_eq!((changed.is_formed(), changed.controller_ids().count()), (true, 3));
+            assert_eq!((changed.is_formed(), changed.controller_ids().count()), (Ok(true), 3));
         }
     }
 

@@ -78,7 +78,7 @@ async fn respond(
             let mut partitions = read_partitions(broker, inputs.node.node_id).await.map_err(broker_error)?;
             let add_positions = node.on_disks("cannot read a replica", move |disks| {
                 for replica in &mut partitions.leaderless {
-                    replica.position = disks.replica_position(&format!("{}-{}", replica.topic, replica.index))?;
+                    replica.position = disks.replica_position(&replica.name())?;
                 }
                 Ok(partitions)
             });

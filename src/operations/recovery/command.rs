@@ -28,8 +28,8 @@ becomes the log of new voters. Other logs are moved aside, and none is deleted. 
 exists or a majority could still start. After an interruption, run it again. Of two commands at once, the later one \
 continues.
 
-If a broker waits with an outdated disk (DiskOutdated) beside a leader, the command only elects the longest running \
-replica of each partition without a leader.
+If the quorum has a leader, and a broker waits with an empty or outdated disk or is named with --without, the command \
+only elects the most complete running replica for each of that broker's partitions that has no leader.
 
 Required permissions: list pods; get and create pods/portforward; get pods/log, configmaps and statefulsets; with \
 --confirm also create and patch configmaps, and delete pods.
@@ -39,7 +39,7 @@ pub(crate) struct KubectlRecoverQuorumArgs {
     /// Execute the plan
     #[arg(long)]
     confirm: bool,
-    /// Give up a pod whose metadata log cannot be read or is damaged; may be repeated. Its Kafka must not keep running
+    /// Give up a pod that cannot be reached or whose disk is damaged; may be repeated. Its Kafka must not keep running
     #[arg(long, value_name = "POD", value_parser = ObjectName::parse_pod)]
     without: Vec<String>,
     /// Confirm that a copy from another namespace cannot connect to its original
@@ -62,8 +62,7 @@ pub(crate) fn run(
     args: &KubectlRecoverQuorumArgs,
     doctor: impl AsyncFn(ClusterSession, u16) -> CommandOutput,
 ) -> Result<CommandOutput, CommandError> {
-    let mut has_begun = false;
-    let result = with_cluster(cluster, CommandAccess::Change, async |session| {
+    with_cluster(cluster, CommandAccess::Change, async |session| {
         let session = without_network_proxy(session).await?;
         let operation = format!("cannot recover the quorum of {}", session.cluster);
         let progress = CommandProgress::new(operation, args.timeout, Reason::RecoveryTimedOut);
@@ -73,16 +72,15 @@ pub(crate) fn run(
         if !args.confirm {
             return Ok("\nNothing has been changed. To proceed, add --confirm.\n".to_owned().into());
         }
-        has_begun = true;
-        recover(&mut pods, &settings, &progress).await?;
-        has_begun = false;
+        recover(&mut pods, &settings, &progress).await.map_err(advise_to_continue)?;
         check_health(&session, pods.cluster.agent.orders_port, &progress, doctor).await
-    });
-    let advice = "the same command continues this recovery; --without POD gives up a node that does not come back";
-    result.map_err(|error| {
-        let is_taken_over = error.reason() == Reason::RecoveryUnfinished;
-        if has_begun && !is_taken_over { error.with_notes(vec![advice.to_owned()]) } else { error }
     })
+}
+
+/// A command whose recovery another one has taken over must not be repeated.
+fn advise_to_continue(error: CommandError) -> CommandError {
+    let advice = "the same command continues this recovery; --without POD gives up a node that does not come back";
+    if error.reason() == Reason::RecoveryUnfinished { error } else { error.with_notes(vec![advice.to_owned()]) }
 }
 
 /// `kubectl port-forward` refuses a pod whose `init` waits, which would show only after the nodes have stopped.
@@ -111,9 +109,14 @@ async fn plan(
     let nodes = pods.observe().await?;
     let rows: Vec<_> = nodes.iter().map(|node| plan_text::describe_node(node).map(Cell::plain)).collect();
     progress.print(&render_table(["POD", "ROLES", "STATE", "METADATA LOG"], &rows));
-    let outdated = plan::outdated_beside_leader(&record, &nodes);
-    if !outdated.is_empty() {
-        progress.print(&plan_text::render_elections(&plan::names_of(&nodes, &outdated)));
+    if !record.is_unfinished()
+        && let Some(advice) = plan_text::advise_on_mounts(&nodes, &session.flags)
+    {
+        progress.print(&format!("Note: {advice}\n"));
+    }
+    let lost = plan::lost_beside_leader(&record, &nodes, settings);
+    if !lost.is_empty() {
+        progress.print(&plan_text::render_elections(&plan::names_of(&nodes, &lost)));
         return Ok(());
     }
     match steps::assess(&record, &nodes, settings)? {
@@ -177,7 +180,7 @@ async fn check_health(
     progress: &CommandProgress,
     doctor: impl AsyncFn(ClusterSession, u16) -> CommandOutput,
 ) -> Result<CommandOutput, CommandError> {
-    progress.print("The quorum is recovered. Checking the cluster.\n");
+    progress.print("The recovery is complete. Checking the cluster.\n");
     let deadline = Instant::now() + HEALTH_TIMEOUT.min(progress.timeout);
     loop {
         let pods = session.list_pods().await.map_err(|error| progress.api_failure(&error))?;

@@ -13,7 +13,7 @@ use crate::kubernetes::INIT_CONTAINER;
 use crate::operations::recovery::driver::RecoveryCluster;
 use crate::operations::recovery::plan::RecoverySettings;
 use crate::operations::recovery::recovery_pods::RecoveryPods;
-use crate::operations::recovery::{lost_quorum, steps};
+use crate::operations::recovery::{lost_quorum, plan_text, steps};
 use crate::quorum::QuorumState;
 use crate::session::ClusterSession;
 
@@ -35,10 +35,13 @@ pub(crate) async fn lost_quorum_finding(
     }
     let nodes = pods.observe().await.map_err(|error| error_chain(&error))?;
     let settings = RecoverySettings::new(&pods.cluster, BTreeSet::new(), SystemTime::now());
-    if let Some(finding) = lost_quorum::check_empty_disks(&pods.cluster, session.api.namespace(), &nodes) {
-        return Ok(Some(finding));
+    let mut finding = lost_quorum::check_empty_disks(&pods.cluster, session.api.namespace(), &nodes)
+        .or_else(|| lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes));
+    if let Some(finding) = &mut finding
+        && !record.is_unfinished()
+    {
+        finding.evidence.splice(..0, plan_text::advise_on_mounts(&nodes, &session.flags).map(BoundedText::new));
     }
-    let mut finding = lost_quorum::check_lost_quorum(&steps::assess(&record, &nodes, &settings), &nodes);
     // Without the mark, "start them" is not the first step. The refusals of `init` have the safe order.
     finding.take_if(|one| one.reason == Reason::RecoveryMajorityIntact && pods.cluster.lacks_formed_mark());
 

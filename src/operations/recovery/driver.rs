@@ -8,10 +8,10 @@ use crate::cluster::AcceptedLoss;
 use crate::kafka::NodeId;
 use crate::operations::recovery::elections::{ElectionPlan, plan_elections};
 use crate::operations::recovery::messages::{
-    BrokerPartitions, MAX_SEED_CHUNK_BYTES, NodePhase, RecoveryRequest, RecoveryResponse, SeedPiece,
+    BrokerPartitions, LeaderlessReplica, MAX_SEED_CHUNK_BYTES, NodePhase, RecoveryRequest, RecoveryResponse, SeedPiece,
 };
 use crate::operations::recovery::node_start::{NodeStart, node_start};
-use crate::operations::recovery::plan::{RecoveryNode, RecoverySettings, names_of, outdated_beside_leader};
+use crate::operations::recovery::plan::{RecoveryNode, RecoverySettings, lost_beside_leader, names_of};
 use crate::operations::recovery::steps::{RecoveryStep, next_step};
 use crate::state::{RecoveryPreparation, RecoveryRecord};
 
@@ -93,9 +93,9 @@ async fn try_advance(
 ) -> Result<RecoveryProgress, ReportedError> {
     let record = cluster.load_record().await?;
     let nodes = cluster.observe().await?;
-    let outdated = outdated_beside_leader(&record, &nodes);
-    if !outdated.is_empty() {
-        return release_outdated(cluster, record, &nodes, &outdated, settings).await;
+    let lost = lost_beside_leader(&record, &nodes, settings);
+    if !lost.is_empty() {
+        return elect_beside_leader(cluster, record, &nodes, &lost, settings).await;
     }
     let mut step = next_step(&record, &nodes, settings)?;
     let message = loop {
@@ -103,7 +103,7 @@ async fn try_advance(
             RecoveryStep::Complete => return Ok(RecoveryProgress::Complete),
             RecoveryStep::Wait(cause) => return Ok(RecoveryProgress::Waiting(cause)),
             RecoveryStep::AfterElections(next) => {
-                if let Some(progress) = elect_leaders(cluster, &record, &nodes, settings).await? {
+                if let Some(progress) = elect_leaders(cluster, &record, &nodes, settings, |_| true).await? {
                     return Ok(progress);
                 }
                 step = *next;
@@ -139,21 +139,30 @@ async fn try_advance(
     Ok(RecoveryProgress::Advanced(message))
 }
 
-/// Elects leaders among the other brokers, so that the `outdated` ones may start. The record is not stored.
-async fn release_outdated(
+/// Elects leaders for the partitions of the `lost` brokers, so that these may start. The record is not stored.
+async fn elect_beside_leader(
     cluster: &mut impl RecoveryCluster,
     mut record: RecoveryRecord,
     nodes: &[RecoveryNode],
-    outdated: &BTreeSet<NodeId>,
+    lost: &BTreeSet<NodeId>,
     settings: &RecoverySettings,
 ) -> Result<RecoveryProgress, ReportedError> {
-    record.given_up = outdated | &settings.without;
+    record.given_up = lost | &settings.without;
     record.awaited_brokers.clear();
-    if let Some(progress) = elect_leaders(cluster, &record, nodes, settings).await? {
+
+    // A replica in an intact directory of a waiting broker may be the most complete one.
+    let counted = nodes.iter().filter(|node| !settings.without.contains(&node.node_id));
+    let remaining = BTreeSet::from_iter(counted.filter_map(RecoveryNode::remaining_partitions).flatten());
+    let needs_election = |partition: &LeaderlessReplica| {
+        partition.replicas.iter().any(|node_id| lost.contains(node_id)) && !remaining.contains(&partition.name())
+    };
+    if let Some(progress) = elect_leaders(cluster, &record, nodes, settings, needs_election).await? {
         return Ok(progress);
     }
+
     // A new pod has no back-off.
-    restart(cluster, nodes, outdated).await?;
+    let waiting = nodes.iter().filter(|node| lost.contains(&node.node_id) && node.waits_with_lost_disk());
+    restart(cluster, nodes, &waiting.map(|node| node.node_id).collect()).await?;
     Ok(RecoveryProgress::Complete)
 }
 
@@ -209,6 +218,7 @@ async fn elect_leaders(
     record: &RecoveryRecord,
     nodes: &[RecoveryNode],
     settings: &RecoverySettings,
+    needs_election: impl Fn(&LeaderlessReplica) -> bool,
 ) -> Result<Option<RecoveryProgress>, ReportedError> {
     let mut running = BTreeMap::new();
     let mut empty = Vec::new();
@@ -234,6 +244,7 @@ async fn elect_leaders(
             return Ok(Some(RecoveryProgress::Waiting(cause)));
         }
     }
+    running.values_mut().for_each(|report| report.leaderless.retain(&needs_election));
     let elections = match plan_elections(&running) {
         ElectionPlan::Wait(cause) => return Ok(Some(RecoveryProgress::Waiting(cause))),
         ElectionPlan::Complete => return check_stranded(record, nodes, &running, &empty, settings).map(|()| None),

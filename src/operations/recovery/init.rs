@@ -121,6 +121,11 @@ impl NodeRecovery {
     pub(crate) fn log_disk_report(&self, is_formed: bool, error: &CommandError) {
         let mut report = self.without_foreign_vote(self.node.disks.report());
         report.is_outdated = self.outdated_cause().is_some();
+        let is_readable = !matches!(report.copy, MetadataCopy::Unreadable(_));
+        if is_readable && !report.has_data && error.reasons().any(is_about_loss) {
+            let names = self.node.disks.partitions().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));
+            report.remaining_partitions = Some(names.collect());
+        }
         // A mistake at the first start of a new cluster needs no recovery, and the line would only distract from it.
         let has_no_own_data = (report.copy == MetadataCopy::Empty && !report.has_data)
             || error.reasons().any(|reason| reason == Reason::LogDirClusterIdMismatch);

@@ -12,7 +12,7 @@ use crate::state;
 /// An uninstallation keeps the mark that the cluster has formed, so no node starts after the deletion of all PVCs.
 pub(super) fn check_empty_disks(cluster: &Cluster, namespace: &str, nodes: &[RecoveryNode]) -> Option<DoctorFinding> {
     let is_empty = |node: &RecoveryNode| node.copy() == Some(&MetadataCopy::Empty) && !node.has_data();
-    if !cluster.is_formed() || !nodes.iter().all(is_empty) {
+    if cluster.is_formed() != Ok(true) || !nodes.iter().all(is_empty) {
         return None;
     }
     let cause =
@@ -31,8 +31,8 @@ pub fn check_lost_quorum(
 ) -> Option<DoctorFinding> {
     let quorum = CheckedObject::new(DoctorArea::Disk, "quorum");
     let lost = || {
-        let cause = "most controllers have lost their metadata log, or have one from another namespace, so no restart can \
-                     bring a leader back";
+        let cause = "most controllers have no metadata log, or have one from another namespace, so the quorum cannot elect \
+                     a leader";
         quorum.finding(DoctorSeverity::Outage, Reason::RecoveryNeeded, cause).with_next(NextCommand::RecoverQuorum)
     };
     let finding = match assessment {

@@ -93,6 +93,9 @@ pub struct DiskReport {
     /// Whether `init` has found that the disk has gone back in time.
     #[serde(default)]
     pub is_outdated: bool,
+    /// The partitions in the other log directories of a broker whose `init` has found an empty one. They get no election.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining_partitions: Option<BTreeSet<String>>,
     /// The namespace to which the voters in the log lead, if the disk is a copy from there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied_from: Option<String>,
@@ -184,6 +187,13 @@ pub(super) const MAX_SEED_CHUNK_BYTES: u64 = 1 << 20;
 
 /// Precedes the report in the log of an `init` that has failed. The number is the version of the format.
 const LOG_LINE_PREFIX: &str = "disk report 1: ";
+
+impl LeaderlessReplica {
+    /// Such as `orders-0`.
+    pub(super) fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.index)
+    }
+}
 
 impl DiskReport {
     pub fn to_log_line(&self) -> String {

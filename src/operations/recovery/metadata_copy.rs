@@ -80,6 +80,7 @@ impl NodeDisks {
             election_epoch: 0,
             has_data: false,
             is_outdated: false,
+            remaining_partitions: None,
             copied_from: None,
             partitions_changed_at_ms: None,
         })
@@ -142,13 +143,14 @@ impl NodeDisks {
             election_epoch: state.map_or(0, |state| state.leader_epoch),
             has_data: self.has_data(),
             is_outdated: false,
+            remaining_partitions: None,
             copied_from: None,
             partitions_changed_at_ms: if copy.intact().is_some() { None } else { self.partitions_changed_at_ms() },
             copy,
         })
     }
 
-    fn partitions(&self) -> impl Iterator<Item = PathBuf> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = PathBuf> {
         self.log_dirs.iter().flat_map(|dir| partitions_in(dir))
     }
 

@@ -12,8 +12,8 @@
 //! 6. A seed that is older than the data of a broker is refused (`plan.rs`).
 //! 7. One command executes a recovery at a time: the one that was confirmed last (`driver.rs`).
 //!
-//! A disk that has gone back in time (`outdated_copy.rs`) counts as lost, if another one is current. If it waits beside a
-//! leader, the command only makes the elections of rule 5.
+//! A disk that has gone back in time (`outdated_copy.rs`) counts as lost, if another one is current. If a broker waits beside
+//! a leader with such a disk or an empty one, the command only makes the elections of rule 5.
 //!
 //! The only stored state is the [`RecoveryRecord`](crate::state::RecoveryRecord). `init` reads it at every start, and waits
 //! while it has to. The command derives each step from the record and from the reports of the nodes.
@@ -51,5 +51,6 @@ pub use metadata_copy::{NodeDisks, read_copy};
 pub use node_start::{NodeStart, is_copy_outdated, node_start};
 pub use participant::{RecoveryParticipant, read_recovery_record, record_refusal};
 pub use plan::{RecoveryNode, RecoverySettings};
+pub(crate) use plan_text::mount_advice;
 pub use plan_text::{describe_node, render_plan};
 pub use steps::{RecoveryAssessment, assess};

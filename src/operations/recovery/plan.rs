@@ -100,6 +100,15 @@ impl RecoveryNode {
         self.report.as_ref().is_ok_and(|report| report.disk.is_outdated)
     }
 
+    /// `None` unless `init` has refused an empty log directory.
+    pub(crate) fn remaining_partitions(&self) -> Option<&BTreeSet<String>> {
+        self.report.as_ref().ok()?.disk.remaining_partitions.as_ref()
+    }
+
+    pub(crate) fn waits_with_lost_disk(&self) -> bool {
+        self.is_outdated() || self.remaining_partitions().is_some()
+    }
+
     /// Why the position of its copy is unknown.
     pub(crate) fn unreadable_cause(&self) -> Option<&str> {
         match self.report.as_ref().map(|report| &report.disk.copy) {
@@ -145,12 +154,21 @@ pub(super) fn plan_recovery(
     Ok(RecoveryPlan { seed: plan, written_at_ms: seed.written_at_ms })
 }
 
-/// The brokers whose `init` refuses an outdated disk, although the quorum has a leader. They wait for elections.
-pub(crate) fn outdated_beside_leader(record: &RecoveryRecord, nodes: &[RecoveryNode]) -> BTreeSet<NodeId> {
+/// The brokers whose partitions get elections although the quorum has a leader: those whose `init` refuses an empty or
+/// outdated disk, or else those of `--without`.
+pub(crate) fn lost_beside_leader(
+    record: &RecoveryRecord,
+    nodes: &[RecoveryNode],
+    settings: &RecoverySettings,
+) -> BTreeSet<NodeId> {
     if record.is_unfinished() || check_no_leader(nodes).is_ok() {
         return BTreeSet::new();
     }
-    nodes.iter().filter(|node| node.roles.is_broker() && node.is_outdated()).map(|node| node.node_id).collect()
+    let brokers = nodes.iter().filter(|node| node.roles.is_broker());
+    let waiting =
+        BTreeSet::from_iter(brokers.clone().filter(|node| node.waits_with_lost_disk()).map(|node| node.node_id));
+    let named = brokers.map(|node| node.node_id).filter(|node_id| settings.without.contains(node_id));
+    if waiting.is_empty() { named.collect() } else { waiting }
 }
 
 /// The names of these nodes, for a message.

@@ -58,14 +58,32 @@ pub fn render_plan(plan: &RecoveryPlan, nodes: &[RecoveryNode], settings: &Recov
     lines.join("\n")
 }
 
-/// The same for a quorum with a leader. `pods` wait with outdated disks.
+/// The same for a quorum with a leader. The disks of `pods` are empty, outdated or given up.
 pub(crate) fn render_elections(pods: &str) -> String {
     format!(
-        "The quorum has a leader, and stays as it is. Kafka could elect the outdated replicas of {pods}.\n\n\
+        "The quorum has a leader, and stays as it is. The replicas on {pods} count as lost.\n\n\
          What can be lost:\n\
-         - records of partitions without a leader that no running broker has\n\n\
+         - in their partitions without a leader, the records that no running broker has\n\n\
          Steps:\n\
-         1. Wait for the other brokers. Each partition without a leader gets its longest running replica.\n\
-         2. Delete the pods {pods}. Their new pods copy what they lack."
+         1. Wait for the other brokers. Name a broker that cannot start with --without.\n\
+         2. For each of these partitions, elect the replica with the newest leader epoch, and then the longest log.\n\
+         3. Delete the pods that wait in init. Their new pods copy what they lack."
     )
+}
+
+/// What comes before any other advice about empty disks. `pods` are separated by spaces, and `flags` are for kubectl.
+pub(crate) fn mount_advice(pods: &str, flags: &str) -> String {
+    format!(
+        "an empty directory may be a volume that is not mounted. First check the mounts and restart with: kubectl delete \
+         pod {pods}{flags}"
+    )
+}
+
+/// That advice for the nodes whose `init` has found an empty directory.
+pub(super) fn advise_on_mounts(nodes: &[RecoveryNode], flags: &str) -> Option<String> {
+    let is_empty = |node: &&RecoveryNode| {
+        node.copy() == Some(&MetadataCopy::Empty) || (node.roles.is_broker() && node.remaining_partitions().is_some())
+    };
+    let pods = Vec::from_iter(nodes.iter().filter(is_empty).map(|node| node.pod.as_str()));
+    (!pods.is_empty()).then(|| mount_advice(&pods.join(" "), flags))
 }

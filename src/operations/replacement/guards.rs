@@ -112,7 +112,8 @@ fn check_last_replicas(node: &ReplacedNode, partitions: &PartitionCopies) -> Res
     if !leaderless.is_empty() {
         return Err(refusal(format!(
             "there is no leader for {leaderless}, so {pod} may have the last copy of their records; start the other \
-             brokers or bring its disk back, and only otherwise give up these records with an unclean election"
+             brokers or bring its disk back, and only otherwise give up its replicas with kubectl kraftlet \
+             recover-quorum --without {pod}"
         )));
     }
     Ok(())

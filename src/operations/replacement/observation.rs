@@ -97,7 +97,7 @@ impl ReplacedNode {
         Self {
             node_id: node.node_id,
             roles: node.pool.roles,
-            is_cluster_formed: cluster.is_formed(),
+            is_cluster_formed: cluster.is_formed() == Ok(true),
             is_loss_accepted: cluster.accepts_loss_of(&pod, now),
             has_manual_vote: is_manual && cluster.quorum != QuorumVoters::Static,
             pod,

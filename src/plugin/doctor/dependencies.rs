@@ -80,7 +80,7 @@ pub(super) async fn check_formed_mark(
 ) {
     let Some(cluster) = settings.values().next() else { return };
     match state::with_stored_identity(&session.api, cluster.clone()).await {
-        Ok(cluster) if cluster.is_formed() || cluster.is_single_node() => {}
+        Ok(cluster) if cluster.is_formed() == Ok(true) || cluster.is_single_node() => {}
         Ok(cluster) => report.all.extend(doctor::check_unmarked_cluster(cluster.has_own_id, snapshots)),
         Err(error) => report.add_unchecked(format_args!("the record of the cluster: {}", error_chain(&error))),
     }

@@ -6,8 +6,8 @@ use kraftlet::base::{HasReason, Reason, ReportedError};
 use kraftlet::cluster::ProcessRoles;
 use kraftlet::kafka::NodeId;
 use kraftlet::operations::recovery::{
-    BrokerPartitions, DiskReport, MetadataCopy, NodePhase, NodeReport, QuorumLeader, RecoveryCluster, RecoveryNode,
-    RecoveryProgress, RecoveryRequest, RecoveryResponse, RecoverySettings, advance,
+    BrokerPartitions, DiskReport, LeaderlessReplica, MetadataCopy, NodePhase, NodeReport, QuorumLeader,
+    RecoveryCluster, RecoveryNode, RecoveryProgress, RecoveryRequest, RecoveryResponse, RecoverySettings, advance,
 };
 use kraftlet::state::RecoveryRecord;
 use serde_json::json;
@@ -17,6 +17,8 @@ struct Electing {
     record: RecoveryRecord,
     nodes: Vec<RecoveryNode>,
     stranded: BTreeMap<NodeId, String>,
+    /// The topics with one partition and no leader, with their replicas.
+    leaderless: Vec<(&'static str, Vec<i32>)>,
     settings: RecoverySettings,
 }
 
@@ -34,6 +36,7 @@ fn report(copy: MetadataCopy) -> NodeReport {
         election_epoch: 0,
         has_data: true,
         is_outdated: false,
+        remaining_partitions: None,
         copied_from: None,
         partitions_changed_at_ms: None,
     };
@@ -65,7 +68,7 @@ impl Electing {
             loss_accepted: Vec::new(),
             without: BTreeSet::new(),
         };
-        Self { record, nodes, stranded: BTreeMap::new(), settings }
+        Self { record, nodes, stranded: BTreeMap::new(), leaderless: Vec::new(), settings }
     }
 
     async fn step(&mut self) -> Result<RecoveryProgress, Reason> {
@@ -89,10 +92,20 @@ impl RecoveryCluster for Electing {
     }
 
     async fn ask(&mut self, node_id: NodeId, request: RecoveryRequest) -> Result<RecoveryResponse, ReportedError> {
+        if let RecoveryRequest::Elect(elections) = request {
+            self.leaderless.retain(|(topic, _)| elections.iter().all(|election| election.topic != *topic));
+            return Ok(RecoveryResponse::Done);
+        }
         assert_eq!(request, RecoveryRequest::Partitions);
+        let replica = |(topic, ids): &(&str, Vec<i32>)| LeaderlessReplica {
+            topic: (*topic).to_owned(),
+            index: 0,
+            replicas: ids.iter().copied().map(self::node_id).collect(),
+            position: None,
+        };
         Ok(RecoveryResponse::Partitions(BrokerPartitions {
             unfenced_brokers: BTreeSet::from([node_id]),
-            leaderless: Vec::new(),
+            leaderless: self.leaderless.iter().map(replica).collect(),
             stranded: self.stranded.clone(),
         }))
     }
@@ -133,4 +146,39 @@ async fn flag_that_has_no_effect_is_reported() {
     cluster.settings.without.insert(node_id(0));
     let waiting = cluster.step().await;
     assert!(matches!(&waiting, Ok(RecoveryProgress::Waiting(cause)) if cause.contains("(node-0)")), "{waiting:?}");
+}
+
+/// Node 1 has lost one of two disks, and node 2 cannot be reached.
+fn beside_leader() -> Electing {
+    let mut cluster = Electing::new(&[0], &[], &[]);
+    cluster.record = RecoveryRecord::empty(&CLUSTER_ID.parse().unwrap());
+    let mut waiting = NodeReport { phase: NodePhase::InitFailed, ..report(MetadataCopy::Empty) };
+    waiting.disk.has_data = false;
+    waiting.disk.remaining_partitions = Some(BTreeSet::from(["intact-0".to_owned()]));
+    cluster.nodes[1].report = Ok(waiting);
+    cluster.leaderless = vec![("lost", vec![0, 1, 2]), ("intact", vec![0, 1]), ("other", vec![0, 2])];
+    cluster
+}
+
+#[tokio::test]
+async fn only_partitions_of_the_empty_disk_get_an_election() {
+    let mut cluster = beside_leader();
+    let waiting = cluster.step().await;
+    assert!(matches!(&waiting, Ok(RecoveryProgress::Waiting(cause)) if cause.contains("node-2")), "{waiting:?}");
+    assert_eq!(cluster.leaderless.len(), 3);
+
+    cluster.settings.without.insert(node_id(2));
+    assert!(matches!(cluster.step().await, Ok(RecoveryProgress::Advanced(_))));
+    assert_eq!(cluster.step().await, Ok(RecoveryProgress::Complete));
+    assert_eq!(Vec::from_iter(cluster.leaderless.iter().map(|(topic, _)| *topic)), ["intact", "other"]);
+    assert!(cluster.nodes[1].report.is_err(), "the waiting pod is deleted");
+}
+
+#[tokio::test]
+async fn broker_that_never_returns_can_be_given_up() {
+    let mut cluster = beside_leader();
+    cluster.nodes[1].report = Err("no pod".to_owned());
+    cluster.settings.without.extend([1, 2].map(node_id));
+    assert!(matches!(cluster.step().await, Ok(RecoveryProgress::Advanced(_))));
+    assert_eq!(cluster.leaderless, []);
 }

@@ -38,6 +38,7 @@ impl Loss {
                 election_epoch: 7,
                 has_data: id == 3,
                 is_outdated: false,
+                remaining_partitions: None,
                 copied_from: None,
                 partitions_changed_at_ms: None,
             };

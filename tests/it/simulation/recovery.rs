@@ -422,6 +422,7 @@ impl World {
             election_epoch: 0,
             has_data: disk.has_data,
             is_outdated: false,
+            remaining_partitions: None,
             copied_from: None,
             partitions_changed_at_ms: None,
         };

@@ -14,6 +14,7 @@ pub(super) mod clients;
 mod combined;
 mod company_ca;
 mod copied_truststore;
+mod cures;
 mod default_guards;
 mod disruptions;
 mod drain;
@@ -161,6 +162,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
         case(USUAL, "closed-port", COMBINED_PODS, power_failure::closed_port),
         case(USUAL, "restore-elsewhere", COMBINED_PODS, rehearsal::run).needs([Prerequisite::Conda(HELM_4)]),
         case(USUAL, "old-disk", COMBINED_PODS, old_disk::run),
+        case(USUAL, "cures", COMBINED_PODS, cures::run),
         case(USUAL, "replace-disk", COMBINED_PODS, repairs::replace_disk),
         case(USUAL, "on-call", COMBINED_PODS, on_call::run),
         case(USUAL, "runbooks", COMBINED_PODS, runbooks::run),

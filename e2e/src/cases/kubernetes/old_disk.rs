@@ -57,15 +57,7 @@ fn take_snapshots(kafka: &KafkaPods<'_>) -> Result<()> {
 
 /// Kills all pods, and starts them again with the snapshots of some.
 fn restore(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
-    kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan"])?;
-    kafka.kubectl(&["delete", "pods", "--selector=app=events", "--grace-period=1", "--wait=false"])?;
-    for pod in kafka.list("pods")? {
-        if let Some(container) = pod["status"]["containerStatuses"][0]["containerID"].as_str() {
-            // The container may have ended already.
-            let _ = kafka.cluster.kill_container(container);
-        }
-    }
-    kafka.delete_pods(&["--selector=app=events", "--grace-period=1"])?;
+    cut_power(kafka, COMBINED_PODS)?;
     for pod in pods {
         let folder = volume(kafka, pod);
         fs::remove_dir_all(&folder)?;
@@ -74,7 +66,20 @@ fn restore(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
     kafka.upgrade_chart(&[])
 }
 
-fn expect_refusal(kafka: &KafkaPods<'_>, pod: &str, text: &str) -> Result<String> {
+/// Kills these pods. Their StatefulSet is deleted, so that they stay away until the next upgrade of the chart.
+pub(super) fn cut_power(kafka: &KafkaPods<'_>, pods: &[&str]) -> Result<()> {
+    kafka.kubectl(&["delete", "statefulset", "events", "--cascade=orphan", "--ignore-not-found"])?;
+    let containers = pods.iter().map(|pod| kafka.field("pod", pod, "{.status.containerStatuses[0].containerID}"));
+    let containers = containers.collect::<Result<Vec<_>>>()?;
+    kafka.kubectl(&[&["delete", "pods", "--grace-period=1", "--wait=false"], pods].concat())?;
+    for container in containers {
+        // The container may have ended already.
+        let _ = kafka.cluster.kill_container(&container);
+    }
+    kafka.delete_pods(&[&["--grace-period=1", "--ignore-not-found"], pods].concat())
+}
+
+pub(super) fn expect_refusal(kafka: &KafkaPods<'_>, pod: &str, text: &str) -> Result<String> {
     kafka.context.eventually(&format!("init of {pod} prints {text}"), || {
         let log = kafka.kubectl(&["logs", pod, "--container", kraftlet::kubernetes::INIT_CONTAINER])?;
         ensure!(log.contains(text), "{log}");
@@ -90,6 +95,6 @@ fn recorded_offset(kafka: &KafkaPods<'_>) -> Result<i64> {
     offsets.into_iter().min().flatten().with_context(|| format!("a node is missing in {text}"))
 }
 
-fn volume(kafka: &KafkaPods<'_>, pod: &str) -> PathBuf {
+pub(super) fn volume(kafka: &KafkaPods<'_>, pod: &str) -> PathBuf {
     kafka.cluster.node.folder.join("disks").join(&kafka.namespace).join(pod)
 }

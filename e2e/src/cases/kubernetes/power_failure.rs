@@ -9,9 +9,11 @@ use std::fs;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
+use crate::cases::kubernetes::cures::printed_command;
 use crate::cases::kubernetes::from_git::expect_formed;
 use crate::cases::kubernetes::page_reader::PageReader;
 use crate::cases::kubernetes::repairs::{expect_record, write_record};
+use crate::cases::last_replica::advises_elections;
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::kafka::KafkaPods;
 use crate::kubernetes::own_manifests::OwnManifests;
@@ -63,11 +65,10 @@ fn survive_lost_disk(kafka: &KafkaPods<'_>, mut manifests: OwnManifests, reader:
     set_policy(&mut manifests, "Parallel");
     kafka.apply(&manifests.render())?;
 
-    let tools = "kubectl exec events-1 -c kafka -- /run/kraftlet/kafka";
     kafka.context.eventually("the other nodes have the records of the empty disk", || {
         let log = init_log(kafka)?;
-        if log.contains("--election-type unclean") {
-            reader.run(&format!("{tools} leader-election --election-type unclean --all-topic-partitions\n"), "")?;
+        if advises_elections(&log) {
+            reader.run(printed_command(&log, "recover-quorum")?, "")?;
         }
         ensure!(log.contains("EmptyDiskVerified"), "{log}");
         Ok(())

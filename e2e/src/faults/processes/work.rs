@@ -142,7 +142,7 @@ impl ProcessWork<'_> {
     /// The command also fails if the quorum is recovered and a fault keeps the cluster from being healthy.
     fn recover_quorum(&self) -> Result<()> {
         let output = self.api.plugin(&format!("recover-quorum --confirm {TIMEOUT}"))?.output();
-        wait::holds(output.contains("The quorum is recovered"), || output)
+        wait::holds(output.contains("The recovery is complete"), || output)
     }
 
     fn plugin(&self, arguments: &str) -> Result<()> {
