@@ -39,7 +39,8 @@ impl FromStr for AcceptedLoss {
     fn from_str(text: &str) -> Result<Self, String> {
         let (pod, time) = text.split_once('@').map_or((text, None), |(pod, time)| (pod, Some(time)));
         let pod = pod.parse::<PodName>().map_err(|error| error.to_string())?;
-        let invalid = |_| format!("{} has no valid time; want one as in {pod}@2027-01-05T14:00:00Z", quoted(text));
+        let invalid =
+            |_| format!("{} has no valid time, expected an entry such as {pod}@2027-01-05T14:00:00Z", quoted(text));
         let written_at = time.map(str::parse::<Timestamp>).transpose().map_err(invalid)?;
         Ok(Self { pod: pod.to_string(), written_at: written_at.map(system_time) })
     }

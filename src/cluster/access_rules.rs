@@ -24,7 +24,7 @@ pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// What both refusals of a further CA in the nodes' `trust` advise.
 pub const LISTENER_FOR_OTHER_CAS: &str =
-    "a listener of its own for the clients of that CA, as COMPANY in docs/how-to/other-clients.md#clients-of-other-cas";
+    "a separate listener for the clients of that CA, like COMPANY in docs/how-to/other-clients.md#clients-of-other-cas";
 
 /// The certificates of which each trust anchor can issue the nodes' super user.
 pub fn super_user_certificates(cluster: &Cluster) -> Vec<&CertificateConfig> {
@@ -42,8 +42,8 @@ pub(crate) fn access_warnings(cluster: &Cluster, user_lines: &[PropertyLine]) ->
 
     if is_open_without_acls(cluster, user_lines) && !cluster.rights.entries.is_empty() {
         let message = format!(
-            "with {ALLOW_EVERYONE_KEY}, a right locks all other clients out of its topics and groups, and its removal opens \
-             them to all; want an entry for each client, and then no such property"
+            "with {ALLOW_EVERYONE_KEY}, an ACL locks all other clients out of its topic or group, and removing the \
+             ACL opens it to everyone: add an entry for each client, then remove this property"
         );
         warnings.push(property_warning(Reason::OtherClientsAffected, &message));
     }
@@ -57,7 +57,7 @@ pub(crate) fn access_warnings(cluster: &Cluster, user_lines: &[PropertyLine]) ->
 /// Why Kafka would not apply some right to its clients.
 pub fn ineffective_right(cluster: &Cluster, user_lines: &[PropertyLine]) -> Option<String> {
     if cluster.authorizer == Authorizer::None && !cluster.rights.entries.is_empty() {
-        let message = "the rights in clients.allow have no effect, and every client may do everything; want no \
+        let message = "the permissions in clients.allow have no effect, and every client may do everything: remove \
                        `authorizer: none`";
         return Some(message.to_owned());
     }
@@ -67,8 +67,8 @@ pub fn ineffective_right(cluster: &Cluster, user_lines: &[PropertyLine]) -> Opti
         && maps_subjects(&policy.listener, user_lines)
     {
         return Some(format!(
-            "listener {} may map User:CN=<name> to another principal; want `principal` in each entry of clients.allow that \
-             has rights",
+            "listener {} may map User:CN=<name> to another principal: set `principal` in each entry of clients.allow \
+             that has permissions",
             policy.listener.name
         ));
     }
@@ -77,7 +77,7 @@ pub fn ineffective_right(cluster: &Cluster, user_lines: &[PropertyLine]) -> Opti
     cluster.rights.entries.keys().find_map(|right| {
         let of_principal = if has_only_subjects { unmatched_subject(right) } else { None };
         let problem = of_principal.or_else(|| unmatched_pattern(right))?;
-        Some(format!("clients.allow: the entry of the {} {problem}", named("principal", &right.principal)))
+        Some(format!("clients.allow: the entry for the {} {problem}", named("principal", &right.principal)))
     })
 }
 
@@ -105,8 +105,8 @@ pub(crate) fn listeners_of_anonymous_super_users(cluster: &Cluster) -> impl Iter
 
 pub(crate) fn describe_anonymous(listener: &Listener) -> String {
     format!(
-        "superUsers has {ANONYMOUS}, so any client of listener {} may do everything; want clientAuth: required, or a \
-         securityProtocol with SASL, in all listeners for clients",
+        "superUsers has {ANONYMOUS}, so any client of listener {} may do everything; set clientAuth: required, or a \
+         securityProtocol with SASL, on all listeners for clients",
         listener.name
     )
 }
@@ -123,8 +123,8 @@ fn foreign_principal(cluster: &Cluster, user_lines: &[PropertyLine]) -> Option<S
     }
     let (subject, principal) = policy.foreign_principal()?;
     Some(format!(
-        "an entry of clients.allow gives its pods a certificate for {subject}, and its ACLs to {principal}; want \
-         commonName in place of principal, or a second entry with only the principal"
+        "an entry of clients.allow gives its pods a certificate for {subject}, but grants its ACLs to {principal}: \
+         use commonName instead of principal, or add a second entry with only the principal"
     ))
 }
 
@@ -148,18 +148,20 @@ fn unmatched_subject(right: &ClientRight) -> Option<&'static str> {
     let has_attribute =
         name.split_once('=').is_some_and(|(kind, _)| !kind.contains(|c: char| c.is_lowercase() || c == ' '));
     let has_blank = name.replace("\\,", "").contains(", ");
-    (!has_attribute || has_blank)
-        .then_some("has a principal that no listener gives to a client; want a subject such as User:CN=shop or User:CN=shop,O=example")
+    (!has_attribute || has_blank).then_some(
+        "has a principal that no listener gives to a client, expected a subject such as User:CN=shop or \
+         User:CN=shop,O=example",
+    )
 }
 
 fn unmatched_pattern(right: &ClientRight) -> Option<&'static str> {
     if right.pattern == ".*" || right.pattern.starts_with('^') || right.pattern.ends_with(".+") {
         return Some(
-            "has a regular expression, which Kafka takes literally; want a name, a prefix followed by *, or \"*\"",
+            "has a regular expression, which Kafka takes literally: use a name, a prefix followed by *, or \"*\"",
         );
     }
     right
         .pattern
         .contains(',')
-        .then_some("has a name with a comma, which Kafka takes as one name; want one in each item")
+        .then_some("has a name with a comma, which Kafka takes as one name: put each name in a separate item")
 }

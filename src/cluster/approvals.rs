@@ -18,20 +18,20 @@ use crate::cluster::retention::{Retention, is_cleanup_policy, readable_value};
 use crate::kafka::ConfigValues;
 use crate::pki::Fingerprint;
 
-/// The approval of one change. The message about that change has the whole entry.
+/// The approval of one change. The message that requests the approval contains the complete entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Approval {
     /// What changes: topic/NAME, pool/STATEFULSET, or acl/TYPE/NAME for the last ACL of a resource.
     pub resource: String,
-    /// The values that apply now.
+    /// The current values.
     #[schemars(extend("maxProperties" = 100))]
     pub from: ConfigValues,
-    /// The values that replace them.
+    /// The new values.
     #[schemars(extend("maxProperties" = 100))]
     pub to: ConfigValues,
-    /// The last day (UTC) on which the approval can be used, such as 2027-01-16. It is ignored while that day is more than
-    /// 31 days ahead.
+    /// The last day (UTC) on which the approval can be used, such as 2027-01-16. The approval is ignored while that day
+    /// is more than 31 days in the future.
     pub expires: String,
 }
 
@@ -181,7 +181,7 @@ impl<'a> Approvals<'a> {
         match approval.expires.parse::<Date>() {
             Ok(date) if date <= self.date_after(MAX_DAYS) => None,
             Ok(date) => Some(format!("{date} is more than {MAX_DAYS} days ahead: use a date such as {example}")),
-            Err(_) => Some(format!("{} is not a date: expected one such as {example}", quoted(&approval.expires))),
+            Err(_) => Some(format!("{} is not a date: use a date such as {example}", quoted(&approval.expires))),
         }
     }
 

@@ -101,7 +101,7 @@ fn in_present_unit(key: &str, value: &str, lines: &[PropertyLine]) -> PropertyLi
 /// The first part of a message about the held change of a broker.
 pub fn describe_held_retention(change: &HeldChange) -> String {
     format!(
-        "the change of {} deletes records, so this broker keeps its longer retention. To keep that for good, set the \
+        "the change of {} deletes records, so this broker keeps its longer retention. To keep it permanently, set the \
          longer value",
         change.describe()
     )

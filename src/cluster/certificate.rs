@@ -46,27 +46,29 @@ impl CertificateConfig {
         let mut findings = EntryFindings::default();
         // The name becomes a folder below the run folder.
         if name.contains('.') || !is_dns_name(name) {
-            findings.add("", format!("certificate name {name:?}; want lower-case letters, digits and '-'"));
+            findings.add("", format!("invalid certificate name {name:?}, expected lower-case letters, digits and '-'"));
         }
         let source = findings.check("source", ConfiguredSource::new(name, &settings.source));
         let common_name = settings.common_name.clone().unwrap_or_else(|| format!("{cluster}-node"));
         // Characters that RFC 2253 does not escape: Kafka compares the subject with super.users as text.
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
         if !(1..=MAX_COMMON_NAME).contains(&common_name.len()) || !common_name.chars().all(plain) {
-            let want = "want 1 to 64 letters, digits, '-', '.' and '_'";
-            findings.add("commonName", format!("common name {common_name:?}; {want}"));
+            let want = "expected 1 to 64 letters, digits, '-', '.' and '_'";
+            findings.add("commonName", format!("invalid common name {common_name:?}, {want}"));
         }
         let names = settings.names.iter().filter_map(|name| findings.check("names", name.parse())).collect();
         let key_algorithm = findings.check("keyAlgorithm", settings.key_algorithm.parse::<KeyAlgorithm>());
         let lifetime = findings.check("lifetime", parse_lifetime(&settings.lifetime));
         if let Some(ConfiguredSource::PodCertificate(_)) = source {
             if lifetime.is_some_and(|lifetime| !POD_CERTIFICATE_LIFETIMES.contains(&lifetime)) {
-                findings
-                    .add("lifetime", format!("lifetime {}; want 1h to 91d for a pod certificate", settings.lifetime));
+                findings.add(
+                    "lifetime",
+                    format!("lifetime {} is out of range, expected 1h to 91d for a pod certificate", settings.lifetime),
+                );
             }
             if key_algorithm.is_some_and(|algorithm| algorithm.pod_certificate_key_type().is_none()) {
                 findings
-                    .add("keyAlgorithm", "the kubelet does not create RSA keys of 2048 bits; want at least rsa-3072");
+                    .add("keyAlgorithm", "the kubelet does not create RSA keys of 2048 bits: use at least rsa-3072");
             }
         }
         let renew_point = RenewPoint::from_remaining_percent(settings.renew_before_percentage.into());
@@ -74,7 +76,9 @@ impl CertificateConfig {
         match (settings.store, &settings.store_password_file) {
             (StoreType::Pkcs12, None) => findings.add("store", "a PKCS12 store needs `storePasswordFile`"),
             // FilePemStore rejects a store password (KIP-651).
-            (StoreType::Pem, Some(_)) => findings.add("storePasswordFile", "a PEM store has no password"),
+            (StoreType::Pem, Some(_)) => {
+                findings.add("storePasswordFile", "a PEM store has no password: remove `storePasswordFile`")
+            }
             (StoreType::Pkcs12, Some(_)) | (StoreType::Pem, None) => {}
         }
         match (source, key_algorithm, lifetime, renew_point) {
@@ -136,8 +140,8 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
 pub(crate) fn parse_lifetime(text: &str) -> Result<Duration, String> {
     match parse_duration(text) {
         Some(lifetime) if (MIN_LIFETIME..=MAX_LIFETIME).contains(&lifetime) => Ok(lifetime),
-        Some(_) => Err(format!("lifetime {text}; want 1m to 3650d")),
-        None => Err(format!("lifetime {text:?}; want a time such as 30d, 12h or 90m")),
+        Some(_) => Err(format!("lifetime {text} is out of range, expected 1m to 3650d")),
+        None => Err(format!("invalid lifetime {text:?}, expected a duration such as 30d, 12h or 90m")),
     }
 }
 
@@ -168,7 +172,7 @@ mod tests {
             keys,
             ["source", "commonName", "names", "keyAlgorithm", "lifetime", "renewBeforePercentage", "store"]
         );
-        assert!(certificate("{lifetime: soon}").unwrap_err().0[0].1.starts_with("lifetime \"soon\"; want"));
+        assert!(certificate("{lifetime: soon}").unwrap_err().0[0].1.starts_with("invalid lifetime \"soon\", expected"));
         assert!(certificate("{lifetime: 2m}").is_ok());
     }
 

@@ -77,7 +77,8 @@ impl ClientPolicy {
         let is_from_wildcard = entry.common_name.is_none() && self.entry(namespace, service_account).is_none();
         let mut configured = self.allowed.values().filter_map(|other| other.common_name.as_ref());
         if is_from_wildcard && configured.any(|other| other.eq_ignore_ascii_case(&name)) {
-            let message = format!("common name {name:?} is the commonName of another entry; want another commonName");
+            let message =
+                format!("common name {name:?} is the commonName of another entry: choose a different commonName");
             return Err(ReportedError::new(Reason::ClientNameNotPermitted, message));
         }
         Ok(Some(name))
@@ -143,10 +144,10 @@ fn add_entry(
         return check_entry_without_pods(entry);
     };
     if namespace.contains('.') || !is_dns_name(namespace) {
-        return Err(format!("namespace {namespace:?}; want the name of one namespace"));
+        return Err(format!("invalid namespace {namespace:?}, expected the name of one namespace"));
     }
     if account != ANY_ACCOUNT && !is_dns_name(account) {
-        return Err(format!("serviceAccount {account:?}; want the name of a service account, or \"*\""));
+        return Err(format!("invalid serviceAccount {account:?}, expected the name of a service account, or \"*\""));
     }
     // Other names are checked when a pod requests them.
     if let Some(name) = entry.fixed_common_name() {
@@ -163,10 +164,10 @@ fn add_entry(
 
 fn check_entry_without_pods(entry: &AllowedClient) -> Result<(), String> {
     if entry.namespace.is_some() || entry.service_account.is_some() || entry.principal.is_none() {
-        return Err("the entry is incomplete; want both namespace and serviceAccount, or only a principal".to_owned());
+        return Err("the entry is incomplete: set both namespace and serviceAccount, or only a principal".to_owned());
     }
     if entry.common_name.is_some() || entry.lifetime.is_some() {
-        return Err("an entry without pods gets no certificate; want no commonName and no lifetime".to_owned());
+        return Err("an entry without pods gets no certificate: remove commonName and lifetime".to_owned());
     }
     Ok(())
 }
@@ -175,13 +176,16 @@ fn check_entry_without_pods(entry: &AllowedClient) -> Result<(), String> {
 fn check_name(name: &str, reserved_names: &BTreeSet<String>) -> Result<(), String> {
     let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_'));
     if !is_plain || !(1..=MAX_COMMON_NAME).contains(&name.len()) {
-        return Err(format!("common name {name:?}; want a commonName of 1 to 64 letters, digits, '-', '.' and '_'"));
+        return Err(format!(
+            "invalid common name {name:?}, expected a commonName of 1 to 64 letters, digits, '-', '.' and '_'"
+        ));
     }
     let lower_case = name.to_lowercase();
     let mut names = lower_case.split('.').chain([lower_case.as_str()]);
     match names.find(|part| reserved_names.contains(*part)) {
         Some(part) => Err(format!(
-            "common name {name:?} has {part:?}, the name of the nodes or of a super user; want another commonName"
+            "common name {name:?} contains {part:?}, the name of the nodes or of a super user: choose a different \
+             commonName"
         )),
         None => Ok(()),
     }
@@ -198,13 +202,15 @@ fn choose_listener<'a>(
     let is_named = |one: &&Listener| name.is_none_or(|name| one.name.eq_ignore_ascii_case(name));
     let Some(listener) = listeners.iter().filter(takes_certificates).find(is_named) else {
         let called = name.map(|name| format!(" called {name}")).unwrap_or_default();
-        return Err(format!("no listener{called} is for clients, has SSL and asks for certificates; want one"));
+        return Err(format!(
+            "no listener{called} is for clients, uses SSL and requests client certificates: add such a listener"
+        ));
     };
     let certificate = listener.certificate.as_ref().and_then(|name| certificates.get(name));
     let source = certificate.map(|certificate| &certificate.source);
     if !matches!(source, Some(ConfiguredSource::Signer(_) | ConfiguredSource::PodCertificate(_))) {
-        let want = "want a certificate with the source signer or podCertificate";
-        return Err(format!("listener {} does not trust the signer's CA; {want}", listener.name));
+        let want = "give it a certificate with the source signer or podCertificate";
+        return Err(format!("listener {} does not trust the signer's CA: {want}", listener.name));
     }
     Ok(listener)
 }

@@ -90,8 +90,9 @@ impl ClientRights {
             for pattern in patterns {
                 check_pattern(kind, pattern).map_err(|message| (key, message))?;
                 let Some(principal) = principal.clone() else {
-                    let want = "want one serviceAccount, or a commonName that all its accounts share";
-                    return Err((key, format!("the entry has no single principal for its rights; {want}")));
+                    let want = "name one namespace and serviceAccount, or set a commonName that all its service \
+                                accounts share";
+                    return Err((key, format!("the entry has no single principal for its permissions: {want}")));
                 };
                 let right = ClientRight { principal, kind, pattern: pattern.clone() };
                 self.entries.entry(right).or_insert(RightEntry { keeps_acls: false }).keeps_acls |= entry.keep_acls;
@@ -119,22 +120,30 @@ impl ClientRight {
 fn check_principal(principal: &str) -> Result<(), String> {
     let (kind, name) = principal.split_once(':').unwrap_or_default();
     if name != "*" && name.ends_with('*') {
-        return Err(format!("principal {principal:?}; want a whole name, because Kafka has no prefixes of principals"));
+        return Err(format!(
+            "principal {principal:?} ends with *, but Kafka supports no prefixes for principals: use the full name"
+        ));
     }
     let is_misspelt = kind != "User" && kind.eq_ignore_ascii_case("User");
     if is_plain(kind) && is_plain(name) && !kind.contains('=') && !is_misspelt && principal.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
-    Err(format!("principal {principal:?}; want one such as User:billing or User:CN=shop, of at most 249 bytes"))
+    Err(format!(
+        "invalid principal {principal:?}, expected a name such as User:billing or User:CN=shop, of at most 249 bytes"
+    ))
 }
 
 fn check_pattern(kind: RightKind, pattern: &str) -> Result<(), String> {
     let name = pattern.strip_suffix('*').unwrap_or(pattern);
     if !is_plain(pattern) || name.contains('*') || name.len() > MAX_NAME_BYTES {
-        return Err(format!("{pattern:?}; want a name of at most 249 bytes, a prefix followed by *, or \"*\""));
+        return Err(format!(
+            "invalid name {pattern:?}, expected a name of at most 249 bytes, a prefix followed by *, or \"*\""
+        ));
     }
     if kind.is_of_topics() && !name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_')) {
-        return Err(format!("topic {pattern:?}; want letters, digits, '-', '.' and '_', and one topic in each item"));
+        return Err(format!(
+            "invalid topic {pattern:?}, expected letters, digits, '-', '.' and '_', and one topic in each item"
+        ));
     }
     Ok(())
 }

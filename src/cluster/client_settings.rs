@@ -16,68 +16,71 @@ pub(crate) struct ClientSettings {
     /// The applications. The pods of other service accounts get no certificate.
     #[schemars(extend("maxItems" = MAX_ALLOWED))]
     pub allow: Vec<AllowedClient>,
-    /// The lifetime of a client's certificate. It is renewed before two thirds of this time have passed.
+    /// The lifetime of a client's certificate. The certificate is renewed before two thirds of this time have passed.
     #[serde(default = "default_lifetime")]
     pub lifetime: String,
-    /// The listener to which the clients connect; by default the first for clients that has SSL and asks for their
+    /// The listener to which the clients connect. Defaults to the first SSL listener for clients that requests client
     /// certificates.
     #[serde(default)]
     pub listener: Option<String>,
 }
 
-/// A service account whose pods get a certificate, or a principal without pods; and its rights.
+/// A client and its permissions. The client is a service account whose pods get a certificate, or a principal without
+/// pods.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct AllowedClient {
     /// The namespace of the pods.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// Their service account, or "*" for those of the namespace that have no entry of their own.
+    /// The service account of the pods, or "*" for all service accounts in the namespace that have no entry of their
+    /// own.
     #[serde(default)]
     pub service_account: Option<String>,
-    /// The common name of their certificates; by default `<namespace>.<serviceAccount>`. The principal is `User:CN=`
-    /// and this name. It cannot be that of a node or of a super user.
+    /// The common name of the pods' certificates. Defaults to `<namespace>.<serviceAccount>`. The principal is
+    /// `User:CN=` followed by this name. It cannot be the name of a node or of a super user.
     #[serde(default)]
     pub common_name: Option<String>,
-    /// The lifetime of their certificates, in place of `clients.lifetime`. The signer shortens one above its
+    /// The lifetime of the pods' certificates, which overrides `clients.lifetime`. The signer limits it to its
     /// --max-client-lifetime.
     #[serde(default)]
     pub lifetime: Option<String>,
-    /// The principal that gets the rights, such as `User:CN=billing`, or `User:billing` for a login. An entry without
-    /// `namespace` and `serviceAccount` needs it, and so does one whose subject Kafka maps to another name.
+    /// The principal that gets the permissions, such as `User:CN=billing`, or `User:billing` for a SASL user. Required
+    /// if the entry has no `namespace` and `serviceAccount`, or if Kafka maps its subject to a different name.
     #[serde(default)]
     pub principal: Option<String>,
-    /// The topics that it may create and write to. In all lists, a name that ends with `*` is a prefix.
+    /// The topics that the client may create and write to. In all lists, a name that ends with `*` is a prefix.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub produce: Vec<String>,
     /// Whether `produce` includes the permission to create these topics.
     #[serde(default = "default_create_topics")]
     pub create_topics: bool,
-    /// The topics that it may read.
+    /// The topics that the client may read.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub consume: Vec<String>,
-    /// The consumer groups that it may join.
+    /// The consumer groups that the client may join.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub groups: Vec<String>,
-    /// Whether it may also delete these groups, and their offsets.
+    /// Whether the client may also delete these groups and their offsets.
     #[serde(default)]
     pub delete_groups: bool,
-    /// The transactional ids that it may use.
+    /// The transactional ids that the client may use.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub transactional_ids: Vec<String>,
-    /// The topics that it may create, change and delete, and whose records it may delete.
+    /// The topics that the client may create, change and delete, and whose records it may delete.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_PATTERNS))]
     pub manage: Vec<String>,
-    /// Whether it may see the configuration and the offsets of all brokers, topics and groups, and the ACLs. With this
-    /// alone, it reads no record and changes nothing.
+    /// Whether the client may view the configuration and the offsets of all brokers, topics and groups, and the ACLs.
+    /// This permission alone does not allow it to read records or change anything.
     #[serde(default)]
     pub observe: bool,
-    /// Whether the ACLs of these rights stay when a right or the entry is removed, as if they were made by hand.
+    /// Whether the entry's ACLs are kept when a permission or the entry is removed, as if they had been created
+    /// manually.
     #[serde(default)]
     pub keep_acls: bool,
 }

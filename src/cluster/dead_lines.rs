@@ -128,12 +128,12 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
         };
         let quoted = |other: &PropertyLine| format!("{} ({})", other.quoted(), other.origin);
         let differs = |other: &&PropertyLine| !has_value(line, &other.value);
-        let advice = "want one value, in properties.all";
+        let advice = "set a single value in properties.all";
         if let Some(stored) = in_use(false).find(differs)
             && in_use(true).any(|used| used == line)
         {
             return Some(format!(
-                "has no effect, because the controllers store {} for all brokers; {advice}",
+                "has no effect, because the controllers store {} for all brokers: {advice}",
                 quoted(stored)
             ));
         }
@@ -143,7 +143,7 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
             && line.origin == PropertyOrigin::Settings("controller")
             && in_use(false).any(|used| used == line)
         {
-            return Some(format!("would replace {} on all brokers; {advice}", quoted(unread)));
+            return Some(format!("would replace {} on all brokers: {advice}", quoted(unread)));
         }
     }
 
@@ -151,13 +151,13 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
         return None;
     }
     if !nodes.iter().any(|(_, node)| has_line(node)) {
-        return Some("reaches no node that reads it; want it in properties.all of the settings".to_owned());
+        return Some("reaches no node that reads it: move it to properties.all in the settings".to_owned());
     }
     let mut in_use =
         nodes.iter().filter(|(_, node)| has_line(node)).filter_map(|(_, node)| node.line_in_use(&line.key));
     let hiding = in_use.find(|used| protects_less(used, line))?;
     Some(format!(
-        "is hidden by {} ({}), which keeps less; want the value there, and only one of both lines",
+        "is overridden by {} ({}), which retains less data: set the value only there",
         hiding.quoted(),
         hiding.origin
     ))

@@ -21,10 +21,11 @@ use crate::pki::Fingerprint;
 pub struct TopicSettings {
     /// The name of the topic.
     pub name: String,
-    /// The number of partitions; by default num.partitions. It can only be raised.
+    /// The number of partitions. Defaults to num.partitions. It can only be increased.
     #[serde(default)]
     pub partitions: Option<i32>,
-    /// The number of replicas; by default default.replication.factor. An existing topic gets it by kubectl kraftlet rebalance.
+    /// The number of replicas. Defaults to default.replication.factor. To apply it to an existing topic, run kubectl
+    /// kraftlet rebalance.
     #[serde(default)]
     pub replication_factor: Option<i16>,
     /// Configs of the topic, such as retention.ms. The agents leave all other keys as they are.
@@ -68,7 +69,7 @@ impl DeclaredTopics {
         let revision = Fingerprint::of(&serde_json::to_vec(&topics).unwrap_or_default());
         let declare = |settings: TopicSettings| {
             let defect = if counts.get(&unified(&settings)) > Some(&1) {
-                Some("two entries have this name, where '.' and '_' count as the same; want one".to_owned())
+                Some("two entries have this name ('.' and '_' count as the same character): keep only one".to_owned())
             } else {
                 defect(&settings, version)
             };
@@ -102,16 +103,16 @@ fn defect(topic: &TopicSettings, version: KafkaVersion) -> Option<String> {
     let name = topic.name.as_str();
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if matches!(name, "" | "." | "..") || name.len() > MAX_NAME_BYTES || !name.bytes().all(is_legal) {
-        return Some(format!("the name is invalid; want 1 to {MAX_NAME_BYTES} letters, digits, '.', '_' and '-'"));
+        return Some(format!("the name is invalid, expected 1 to {MAX_NAME_BYTES} letters, digits, '.', '_' and '-'"));
     }
     if is_topic_of_kafka(name) {
-        return Some("Kafka creates this topic itself; want its settings in `properties`".to_owned());
+        return Some("Kafka creates this topic itself: configure it in `properties`".to_owned());
     }
     if topic.partitions.is_some_and(|count| count < 1) || topic.replication_factor.is_some_and(|count| count < 1) {
-        return Some("partitions or replicationFactor is below 1; for the default, leave it out".to_owned());
+        return Some("partitions or replicationFactor is below 1; omit it to use the default".to_owned());
     }
     if let Some(count) = topic.partitions.filter(|count| *count > MAX_PARTITIONS) {
-        return Some(format!("partitions is {count}; want at most {MAX_PARTITIONS}"));
+        return Some(format!("partitions is {count}, expected at most {MAX_PARTITIONS}"));
     }
     topic.config.iter().find_map(|(key, value)| config_defect(key, value, version)).or_else(|| conflict(&topic.config))
 }
@@ -141,7 +142,7 @@ fn conflict(config: &BTreeMap<String, String>) -> Option<String> {
 fn config_defect(key: &str, value: &str, version: KafkaVersion) -> Option<String> {
     if let Some(known) = kafka::topic_keys(version).find(|known| known.name == key) {
         let expected = kafka::expected_value(version, known, value)?;
-        return Some(format!("{key} is {}; want {expected}", quoted(value)));
+        return Some(format!("{key} is {}, expected {expected}", quoted(value)));
     }
     // Confluent's distribution has further keys.
     if !version.is_known() || key.starts_with("confluent.") {

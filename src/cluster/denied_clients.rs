@@ -69,8 +69,8 @@ fn describe(listener: &Listener) -> String {
         "principal: 'User:ANONYMOUS'"
     };
     format!(
-        "without ACLs, Kafka denies all clients of listener {}; want an entry of clients.allow such as {{{client}, \
-         produce: [TOPIC], consume: [TOPIC], groups: [GROUP]}}, or `authorizer: none`",
+        "without ACLs, Kafka denies all clients of listener {}: add an entry to clients.allow such as {{{client}, \
+         produce: [TOPIC], consume: [TOPIC], groups: [GROUP]}}, or set `authorizer: none`",
         listener.name
     )
 }

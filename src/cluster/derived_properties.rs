@@ -67,8 +67,8 @@ fn identity_lines(cluster: &Cluster, node: &ClusterNode) -> Result<Vec<PropertyL
             let (host, port) = cluster.address(peer, listener)?;
             let address = host_port(&host, port);
             if !addresses.insert(address.clone()) {
-                let want = "want one for each, with {pod}, {ordinal} or {nodeId}";
-                let problem = format!("gives two nodes the same address {address}; {want}");
+                let want = "use {pod}, {ordinal} or {nodeId} to give each node its own";
+                let problem = format!("gives two nodes the same address {address}: {want}");
                 return Err(listener.advertised_host.error(&problem));
             }
             voters.push(if is_static { format!("{}@{address}", peer.node_id) } else { address });

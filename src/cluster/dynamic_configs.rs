@@ -107,7 +107,9 @@ impl ConfigComparison<'_> {
                 let [value, wanted] = [value, wanted].map(|text| format!("{text:.MAX_VALUE_CHARS$}"));
                 format!("the dynamic config {}={value} of {scope} overrides {}={wanted}", dynamic.key, line.key)
             }
-            _ => format!("the dynamic config {} of {scope}, whose value is hidden, overrides its line", dynamic.key),
+            _ => {
+                format!("the dynamic config {} of {scope}, whose value is hidden, overrides the property", dynamic.key)
+            }
         };
         let (reason, command, is_harmful) = if dynamic.key == MIN_INSYNC_REPLICAS {
             if !self.roles.is_broker() {
@@ -137,7 +139,8 @@ impl ConfigComparison<'_> {
             (Reason::PropertyOverridden, self.tool.delete(self.node_id, dynamic.source, &dynamic.key), false)
         };
         let effect = if shortens_retention(dynamic, line) {
-            "to keep the records, give the line Kafka's value. The following command DELETES those that the line does not keep"
+            "to keep the records, set the property to Kafka's value. The following command DELETES the records beyond \
+             the property's retention"
         } else {
             "a restart does not change that"
         };

@@ -211,14 +211,14 @@ mod tests {
     fn findings_are_shown_with_their_lines() {
         let text = "name: kafka\nreplcas: 3\n";
         let findings = vec![
-            SettingsFinding::new(TextPosition::new(2, 1), "unknown key `replcas`; want `replicas`"),
+            SettingsFinding::new(TextPosition::new(2, 1), "unknown key `replcas`; did you mean `replicas`?"),
             SettingsFinding::new(TextPosition::new(1, 7), "too short"),
             SettingsFinding::new(TextPosition::new(1, 7), "too short"),
         ];
         assert_eq!(
             SettingsError::new("cluster.yaml", text, findings).to_string(),
             "cluster.yaml:1:7: too short\n    1 | name: kafka\n      |       ^\n\
-             cluster.yaml:2:1: unknown key `replcas`; want `replicas`\n    2 | replcas: 3\n      | ^"
+             cluster.yaml:2:1: unknown key `replcas`; did you mean `replicas`?\n    2 | replcas: 3\n      | ^"
         );
     }
 

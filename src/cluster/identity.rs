@@ -44,7 +44,10 @@ impl ClusterIdentity {
         };
         let identity: Self = serde_json::from_slice(bytes).map_err(|error| invalid(error.to_string()))?;
         if identity.format_version != FORMAT_VERSION {
-            return Err(invalid(format!("its formatVersion is {}; want {FORMAT_VERSION}", identity.format_version)));
+            return Err(invalid(format!(
+                "its formatVersion is {}, expected {FORMAT_VERSION}",
+                identity.format_version
+            )));
         }
         Ok(identity)
     }

@@ -52,13 +52,16 @@ impl<'a> KafkaRulesCheck<'a> {
         let (roles, node_id) = (self.roles, self.value("node.id"));
         if self.list("controller.quorum.voters").is_empty() {
             let may_be_dynamic = self.version.is_at_least(3, 9);
-            self.add_if(!may_be_dynamic, "no controller.quorum.voters");
+            self.add_if(!may_be_dynamic, "controller.quorum.voters is not set");
             let lacks_servers = may_be_dynamic && self.list("controller.quorum.bootstrap.servers").is_empty();
-            self.add_if(lacks_servers, "no controller.quorum.voters and no controller.quorum.bootstrap.servers");
+            self.add_if(
+                lacks_servers,
+                "neither controller.quorum.voters nor controller.quorum.bootstrap.servers is set",
+            );
         } else {
             let votes = self.names("controller.quorum.voters", "@").contains(&node_id);
             let is = if votes { "is" } else { "is not" };
-            let message = format!("node {node_id} is {roles} and {is} in controller.quorum.voters");
+            let message = format!("node {node_id} has process.roles={roles}, but {is} in controller.quorum.voters");
             self.add_if(votes != roles.is_controller(), message);
         }
         let auto_join = "controller.quorum.auto.join.enable";
@@ -175,7 +178,7 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
             ConfigLineEffect::Used => return None,
             ConfigLineEffect::InvalidValue(wanted) => {
                 let value: String = line.value.chars().take(60).collect();
-                format!("the value is {value:?}; want {wanted}")
+                format!("the value is {value:?}, expected {wanted}")
             }
             ConfigLineEffect::Removed { release, instead: "" } => format!("{ignored}; it was removed in {release}"),
             ConfigLineEffect::Removed { release, instead } => {
@@ -185,7 +188,7 @@ fn messages(lines: &[PropertyLine], version: KafkaVersion) -> impl Iterator<Item
             ConfigLineEffect::Misspelt(nearest) => format!("{ignored}; did you mean {nearest}?"),
             ConfigLineEffect::Misplaced { owners, instead: None } => format!("{ignored}; it is a key of {owners}"),
             ConfigLineEffect::Misplaced { owners, instead: Some(instead) } => {
-                format!("{ignored}; it is a key of {owners}, and brokers have {instead}")
+                format!("{ignored}; it is a key of {owners}, and brokers use {instead}")
             }
             ConfigLineEffect::Unknown => format!("{ignored}; it is kept for plug-ins"),
             ConfigLineEffect::UnknownLogKey => format!("{ignored}; it has no such setting for its logs"),
@@ -235,12 +238,12 @@ mod tests {
         combined(
             &with("controller.quorum.voters=1@a:9093", "controller.quorum.bootstrap.servers=a:9093"),
             "3.8",
-            &["no controller.quorum.voters"],
+            &["controller.quorum.voters is not set"],
         );
         combined(
             &with("voters=1@", "voters=2@"),
             "4.4",
-            &["node 1 is broker,controller and is not in controller.quorum.voters"],
+            &["node 1 has process.roles=broker,controller, but is not in controller.quorum.voters"],
         );
         combined(&with("listeners=C://:9093,", "listeners="), "4.4", &["a controller listener is not in listeners"]);
         combined(
@@ -259,7 +262,7 @@ mod tests {
             ProcessRoles::Broker,
             "4.4",
             &[
-                "node 1 is broker and is in controller.quorum.voters",
+                "node 1 has process.roles=broker, but is in controller.quorum.voters",
                 "a node that is not a controller has a controller listener",
             ],
         );
@@ -283,8 +286,8 @@ mod tests {
         let version = "4.4.0".parse().unwrap();
         let misspelt = "log.retention.hour (settings properties.all): Kafka 4.4.0 ignores this key; did you mean \
                         log.retention.hours?";
-        let wrong = "num.partitions (env KAFKA_NUM_PARTITIONS): the value is \"three\"; want a whole number from 1 to \
-                     2147483647";
+        let wrong = "num.partitions (env KAFKA_NUM_PARTITIONS): the value is \"three\", expected a whole number from \
+                     1 to 2147483647";
         assert_eq!(rejected_properties(&lines, version, false), [wrong]);
         assert_eq!(rejected_properties(&lines, version, true), [misspelt, wrong]);
         assert_eq!(

@@ -46,29 +46,33 @@ impl Listener {
             && name.starts_with(|c: char| c.is_ascii_uppercase())
             && name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '-');
         if !is_valid_name {
-            let want = format!("want letters, digits, '_' and '-', a letter first, {MAX_NAME_BYTES} at most");
-            findings.add("name", format!("listener name {:?}: {want}", listener.name));
+            let want =
+                format!("expected at most {MAX_NAME_BYTES} letters, digits, '_' and '-', starting with a letter");
+            findings.add("name", format!("invalid listener name {:?}, {want}", listener.name));
         }
         if listener.port == 0 {
-            findings.add("port", format!("listener {name}: port 0 is not valid; want 1 to 65535"));
+            findings.add("port", format!("listener {name}: port 0 is not valid, expected 1 to 65535"));
         }
         let is_for_controllers = listener.serves.contains(&ListenerPeer::Controllers);
         if listener.serves.is_empty() || (is_for_controllers && listener.serves.len() > 1) {
             let peers: Vec<String> = listener.serves.iter().map(ToString::to_string).collect();
-            let want = "want [controllers] alone, or brokers, clients, or both";
-            findings.add("for", format!("listener {name} is for [{}]; {want}", peers.join(", ")));
+            let want = "expected [controllers], [brokers], [clients] or [brokers, clients]";
+            findings.add("for", format!("listener {name} is for [{}], {want}", peers.join(", ")));
         }
         let (protocol, mechanisms) = (listener.security_protocol, &listener.sasl_mechanisms);
         if protocol.has_sasl() && mechanisms.is_empty() {
-            findings.add("saslMechanisms", format!("listener {name} is {protocol}; want at least one mechanism"));
+            findings.add(
+                "saslMechanisms",
+                format!("listener {name} uses {protocol}, but has no SASL mechanism: list at least one"),
+            );
         } else if !protocol.has_sasl() && !mechanisms.is_empty() {
-            findings.add("saslMechanisms", format!("listener {name} is {protocol}, which has no SASL"));
+            findings.add("saslMechanisms", format!("listener {name} uses {protocol}, which has no SASL"));
         } else if is_for_controllers && mechanisms.iter().any(|one| one.is_scram()) {
             // SCRAM credentials are records of the metadata log. Controllers cannot read it before they have connected.
             findings.add("saslMechanisms", format!("listener {name} is for controllers, which cannot use SCRAM"));
         }
         if !protocol.has_tls() && listener.client_auth.is_some_and(|auth| auth != ClientAuth::None) {
-            findings.add("clientAuth", format!("listener {name} is {protocol}, which has no certificates"));
+            findings.add("clientAuth", format!("listener {name} uses {protocol}, which has no certificates"));
         }
         // ChannelBuilders.create disables client certificates on SASL_SSL unless they are configured.
         let default_auth = if protocol == SecurityProtocol::Ssl { ClientAuth::Required } else { ClientAuth::None };
@@ -136,11 +140,14 @@ impl Listener {
 fn check_without_super_users(name: &str, listener: &ListenerSettings, client_auth: ClientAuth) -> Result<(), String> {
     let protocol = listener.security_protocol;
     if listener.serves.iter().any(|peer| *peer != ListenerPeer::Clients) {
-        return Err(format!("listener {name} is for nodes, which are super users; want one for [clients] alone"));
+        return Err(format!(
+            "listener {name} is for nodes, which are super users: disable allowSuperUsers only on a listener for \
+             [clients] alone"
+        ));
     }
     if protocol != SecurityProtocol::Ssl || client_auth != ClientAuth::Required {
-        let want = "want SSL with clientAuth: required, because only subjects of certificates can be excluded";
-        return Err(format!("listener {name} is {protocol} with clientAuth: {client_auth}; {want}"));
+        let want = "use SSL with clientAuth: required, because only certificate subjects can be excluded";
+        return Err(format!("listener {name} uses {protocol} with clientAuth: {client_auth}; {want}"));
     }
     Ok(())
 }
@@ -205,12 +212,12 @@ mod tests {
                 "{name: 9x, port: 0, for: [controllers, clients], saslMechanisms: [PLAIN], advertisedPort: '{x}'}"
             )
             .unwrap_err(),
-            "name: listener name \"9x\": want letters, digits, '_' and '-', a letter first, 64 at most; \
-             port: listener 9X: port 0 is not valid; want 1 to 65535; \
-             for: listener 9X is for [controllers, clients]; want [controllers] alone, or brokers, clients, or both; \
-             saslMechanisms: listener 9X is SSL, which has no SASL; \
-             advertisedPort: template \"{x}\": \"x\" is unknown in braces; want pod, statefulSet, ordinal, nodeId, \
-             namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a sum over ordinal and nodeId"
+            "name: invalid listener name \"9x\", expected at most 64 letters, digits, '_' and '-', starting with a \
+             letter; port: listener 9X: port 0 is not valid, expected 1 to 65535; for: listener 9X is for \
+             [controllers, clients], expected [controllers], [brokers], [clients] or [brokers, clients]; \
+             saslMechanisms: listener 9X uses SSL, which has no SASL; advertisedPort: template \"{x}\": unknown \
+             variable \"x\", expected pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, \
+             podIp, hostIp or nodeName, or a calculation with ordinal and nodeId"
         );
     }
 }

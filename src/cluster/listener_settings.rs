@@ -13,35 +13,36 @@ pub(crate) const MAX_ENTRIES: usize = 64;
 pub struct ListenerSettings {
     /// The name of the listener, for example CONTROLLER.
     pub name: String,
-    /// The port to which it is bound.
+    /// The port on which the listener accepts connections.
     pub port: u16,
-    /// The peers that use it. A listener for controllers has no other use; brokers and clients may share one. If there
-    /// are several for controllers, the first is in use and the others only listen, so that a running quorum can
-    /// change to another listener.
+    /// The peers that use the listener. A listener for controllers cannot serve other peers, but brokers and clients
+    /// may share a listener. If several listeners are for controllers, the nodes connect to the first and only listen
+    /// on the others, so that a running quorum can switch to another listener.
     #[serde(rename = "for")]
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub serves: Vec<ListenerPeer>,
     /// Whether connections use TLS and SASL.
     #[serde(default)]
     pub security_protocol: SecurityProtocol,
-    /// Whether clients need a certificate; by default required on SSL, and none on SASL_SSL.
+    /// Whether clients need a certificate. Defaults to required for SSL, and to none for SASL_SSL.
     #[serde(default)]
     pub client_auth: Option<ClientAuth>,
-    /// The enabled SASL mechanisms. Nodes use the first among themselves.
+    /// The enabled SASL mechanisms. The nodes use the first mechanism to authenticate to each other.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub sasl_mechanisms: Vec<SaslMechanism>,
-    /// The host name that is advertised to clients, a template; by default `host`.
+    /// The host name that is advertised to clients, as a template. Defaults to `host`.
     #[serde(default)]
     pub advertised_host: Option<String>,
-    /// The port that is advertised to clients, a template such as "{30000+ordinal}"; by default `port`.
+    /// The port that is advertised to clients, as a template such as "{30000+ordinal}". Defaults to `port`.
     #[serde(default)]
     pub advertised_port: Option<String>,
-    /// The certificate of the listener, a name from `certificates`.
+    /// The name of the listener's certificate in `certificates`.
     #[serde(default = "default_certificate")]
     pub certificate: String,
-    /// Whether a client's certificate can be a super user here. Set it to false if the listener trusts more CAs than
-    /// the nodes do. Only for a listener with SSL that is for clients alone, and requires their certificates.
+    /// Whether a client's certificate can identify a super user on this listener. Set it to false if the listener
+    /// trusts more CAs than the nodes do. It can be false only on an SSL listener that serves only clients and requires
+    /// their certificates.
     #[serde(default = "default_allow_super_users")]
     pub allow_super_users: bool,
 }

@@ -17,7 +17,7 @@ pub(crate) fn migrate(text: &str, root: &mut YamlNode) -> Result<String, Setting
         let has_current_key = certificate.value.child(CURRENT_KEY).is_some();
         let Some(entry) = entries(&mut certificate.value).find(|entry| entry.key == STORED_KEY) else { continue };
         if has_current_key {
-            let message = format!("`{STORED_KEY}` and `{CURRENT_KEY}` are both set; want only `{CURRENT_KEY}`");
+            let message = format!("`{STORED_KEY}` and `{CURRENT_KEY}` are both set: keep only `{CURRENT_KEY}`");
             return Err(SettingsFinding::new(entry.position, message));
         }
         // No release has accepted another value, so the key then stays an unknown one.

@@ -202,7 +202,7 @@ impl Cluster {
         self.cluster_id.as_ref().ok_or_else(|| {
             let message = format!(
                 "`clusterId` is missing in the settings, and ConfigMap kraftlet-state has no {}.{IDENTITY_KEY}, which \
-                 the webhook writes; without the webhook, want a clusterId from `kraftlet cluster-id`",
+                 the webhook writes; if you do not use the webhook, set a clusterId from `kraftlet cluster-id`",
                 self.name
             );
             ReportedError::new(Reason::SettingsInvalid, message)
@@ -215,12 +215,13 @@ impl Cluster {
         let set = pod.stateful_set();
         let error = |reason, message: String| ReportedError::new(reason, format!("POD_NAME: {message}"));
         let pool = self.pool(set).ok_or_else(|| {
-            let known = format!("the settings have pools for {}", self.pool_names());
-            error(Reason::StatefulSetUnknown, format!("pod {pod} is of StatefulSet {set:?}; {known}"))
+            let known = format!("the settings have pools only for {}", self.pool_names());
+            error(Reason::StatefulSetUnknown, format!("pod {pod} belongs to StatefulSet {set:?}, but {known}"))
         })?;
         let node_id = pool.node_id(pod.ordinal()).ok_or_else(|| {
             let range = pool.node_id_range();
-            let message = format!("pod {pod} has no node id; pool {set} has {range}, one for each ordinal");
+            let message =
+                format!("pod {pod} has no node id; pool {set} has the node ids {range}, one for each ordinal");
             error(Reason::OrdinalOutOfRange, message)
         })?;
         if self.quorum == QuorumVoters::Static && pool.roles.is_controller() && pool.pods().all(|one| one != *pod) {
@@ -347,7 +348,9 @@ impl Cluster {
     pub fn address(&self, node: &ClusterNode, listener: &Listener) -> Result<(String, u16), TemplateError> {
         let port = self.render(&listener.advertised_port, node)?;
         match port.parse() {
-            Ok(0) | Err(_) => Err(listener.advertised_port.error(&format!("gives {port:?}; want a port, 1 to 65535"))),
+            Ok(0) | Err(_) => {
+                Err(listener.advertised_port.error(&format!("gives {port:?}, expected a port from 1 to 65535")))
+            }
             Ok(port) => Ok((self.render_host(&listener.advertised_host, node)?, port)),
         }
     }
@@ -366,7 +369,7 @@ impl Cluster {
             TemplateVariable::Pod => Ok(node.pod.to_string()),
             TemplateVariable::StatefulSet => Ok(node.pod.stateful_set().to_owned()),
             TemplateVariable::Namespace => node.namespace.clone().ok_or_else(|| {
-                template.error("needs the namespace; want POD_NAMESPACE, or `namespace` in the settings")
+                template.error("needs the namespace: set POD_NAMESPACE, or `namespace` in the settings")
             }),
             TemplateVariable::Service => Ok(node.pool.service.clone()),
             TemplateVariable::ClusterDomain => Ok(self.cluster_domain.clone()),
@@ -408,6 +411,6 @@ impl Cluster {
         if text.parse::<Host>().is_ok_and(|host| !is_unspecified(&host)) {
             return Ok(text.trim_matches(['[', ']']).to_owned());
         }
-        Err(template.error(&format!("gives {text:?}; want a DNS name, or an IP address other than 0.0.0.0 and ::")))
+        Err(template.error(&format!("gives {text:?}, expected a DNS name, or an IP address other than 0.0.0.0 and ::")))
     }
 }

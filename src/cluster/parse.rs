@@ -160,7 +160,7 @@ mod tests {
             )
         };
         assert_eq!(findings(&pools(1)), [] as [&str; 0]);
-        assert_eq!(findings(&pools(2)), ["8:37 the pools have 10001 replicas; want at most 10000 in total"]);
+        assert_eq!(findings(&pools(2)), ["8:37 the pools have 10001 replicas, expected at most 10000 in total"]);
     }
 
     #[test]
@@ -179,9 +179,12 @@ mod tests {
         };
         check(
             "zookeeper-0",
-            r#"POD_NAME: pod zookeeper-0 is of StatefulSet "zookeeper"; the settings have pools for kafka"#,
+            r#"POD_NAME: pod zookeeper-0 belongs to StatefulSet "zookeeper", but the settings have pools only for kafka"#,
         );
-        check("kafka-1000", "POD_NAME: pod kafka-1000 has no node id; pool kafka has 0..999, one for each ordinal");
+        check(
+            "kafka-1000",
+            "POD_NAME: pod kafka-1000 has no node id; pool kafka has the node ids 0..999, one for each ordinal",
+        );
         check(
             "kafka-3",
             "POD_NAME: controller kafka-3 (node 3) is not among the voters; a static quorum has one voter for each of \
@@ -202,16 +205,16 @@ mod tests {
             r#"3:1 "Kafka" is not a DNS name"#,
             "4:1 ",
             "6:1 ",
-            "8:1 no pool has the role broker; want one",
-            "10:3 node ids of pools a (0..999) and b (0..999) overlap; want `nodeIds` apart",
-            "11:14 principal \"admin\"; want <type>:<name>",
+            "8:1 no pool has the role broker: add one",
+            "10:3 node ids of pools a (0..999) and b (0..999) overlap: change `first` or `last` in `nodeIds`",
+            "11:14 invalid principal \"admin\", expected <type>:<name>",
             "12:20 `node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal",
-            "13:21 path \"data\"; want an absolute path",
+            "13:21 invalid path \"data\", expected an absolute path",
             "14:23 a PKCS12 store needs `storePasswordFile`",
             "14:38 ",
-            "15:16 the agent cannot log in with OAUTHBEARER; want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
-            "15:40 the agent's login has no user name",
-            "7:1 4 controllers form a dynamic quorum; want `initialControllers`",
+            "15:16 the agent cannot log in with OAUTHBEARER, expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+            "15:40 the agent's SASL credentials have no user name",
+            "7:1 4 controllers form a dynamic quorum: set `initialControllers`",
         ] {
             assert!(found.iter().any(|one| one.starts_with(want)), "{want}\n{found:#?}");
         }
@@ -221,7 +224,7 @@ mod tests {
     #[test]
     fn a_missing_or_malformed_value_is_reported_once() {
         let yaml = format!("{HEAD}{POOL}").replace("name: kafka", "name: ~");
-        assert_eq!(findings(&yaml), ["3:7 `name` is empty; want a string"]);
+        assert_eq!(findings(&yaml), ["3:7 `name` is empty, expected a string"]);
         let bad_host = format!("{HEAD}{POOL}host: '{{pod'\n");
         assert_eq!(findings(&bad_host), [r#"8:1 template "{pod": '{' is never closed"#], "reported once");
     }
@@ -230,18 +233,18 @@ mod tests {
     fn facts_of_a_running_cluster_need_its_id() {
         let without_id = format!("{HEAD}{POOL}").replace("clusterId: Xk3vXo2uTwq9ZQbn0eM1Jw\n", "");
         assert_eq!(findings(&format!("{without_id}quorum: {{type: dynamic}}")), [] as [&str; 0]);
-        assert_eq!(findings(&format!("{without_id}clusterId:")), ["7:1 `clusterId` is empty; want a string"]);
+        assert_eq!(findings(&format!("{without_id}clusterId:")), ["7:1 `clusterId` is empty, expected a string"]);
         assert_eq!(
             findings(&format!("{without_id}formed: true")),
-            ["7:1 `formed` needs `clusterId`; without that, kraftlet records it in its state"]
+            ["7:1 `formed` needs `clusterId`; without a `clusterId`, kraftlet records this value in its own state"]
         );
     }
 
     #[test]
     fn common_mistakes_show_the_right_form() {
         for (line, want) in [
-            ("quorum: dynamic", "`quorum` is \"dynamic\"; want a mapping, such as {type: dynamic}"),
-            ("certificates: {node: {source: signer}}", "want a mapping, such as {signer: {}}"),
+            ("quorum: dynamic", "`quorum` is \"dynamic\", expected a mapping, such as {type: dynamic}"),
+            ("certificates: {node: {source: signer}}", "expected a mapping, such as {signer: {}}"),
             ("host: {pod}.example.com", "line 8 has a value that begins with {, which needs quotes"),
         ] {
             let found = findings(&format!("{HEAD}{POOL}{line}\n"));
@@ -268,11 +271,11 @@ mod tests {
         assert_eq!(render("{service}.{clusterDomain} {nodeName}"), "kafka.cluster.local worker-7");
         assert_eq!(
             render("{namespace}"),
-            r#"template "{namespace}" needs the namespace; want POD_NAMESPACE, or `namespace` in the settings"#
+            r#"template "{namespace}" needs the namespace: set POD_NAMESPACE, or `namespace` in the settings"#
         );
         assert_eq!(
             render("{podIp}"),
-            r#"template "{podIp}" needs POD_IP, which is known for this pod only, and only if it is set"#
+            r#"template "{podIp}" needs POD_IP, which is available only in the pod itself, and only if the variable is set"#
         );
     }
 
@@ -288,7 +291,7 @@ mod tests {
         assert_eq!(address("[fd00::{nodeId+1}]").unwrap().0, "fd00::1");
         for odd in ["", "a,b", "foo bar", "a@b", "/etc", "x:9", "::", "0.0.0.0", "[kafka]", "b\u{fc}cher"] {
             let error = address(odd).unwrap_err();
-            assert!(error.contains("want a DNS name, or an IP address"), "{odd:?}: {error}");
+            assert!(error.contains("expected a DNS name, or an IP address"), "{odd:?}: {error}");
         }
     }
 
@@ -298,11 +301,12 @@ mod tests {
         assert_eq!(
             findings(&format!("{HEAD}{POOL}{listeners}")),
             [
-                "8:1 0 listeners are for brokers; want exactly one. `listeners` replaces the defaults, so also list \
-                 {name: CONTROLLER, port: 9093, for: [controllers]} and {name: INTERNAL, port: 9091, for: [brokers]}",
-                "8:1 no listener is for controllers; want one",
+                "8:1 0 listeners are for brokers, expected exactly one. `listeners` replaces the defaults, so also \
+                 list {name: CONTROLLER, port: 9093, for: [controllers]} and {name: INTERNAL, port: 9091, for: \
+                 [brokers]}",
+                "8:1 no listener is for controllers: add one",
                 "10:4 two listeners are called A",
-                r#"10:41 no certificate is called "web"; want a name from `certificates`"#,
+                r#"10:41 no certificate is called "web", expected a name from `certificates`"#,
             ]
         );
     }
@@ -368,7 +372,7 @@ mod tests {
                 |count: usize| -> String { (0..count).map(|number| entry.replace('#', &number.to_string())).collect() };
             let pools = if before.starts_with("pools") { "" } else { POOL };
             let yaml = |count| format!("{HEAD}{pools}{before}{}{after}\n", entries(count));
-            let message = format!("`{key}` has {} entries; want at most {most}", most + 1);
+            let message = format!("`{key}` has {} entries, expected at most {most}", most + 1);
             let found = findings(&yaml(most + 1));
             assert!(found.iter().any(|one| one.ends_with(&message)), "{message}\n{found:#?}");
             for found in [found, findings(&yaml(2000.max(most + 1000)))] {

@@ -76,8 +76,8 @@ pub fn placeholders_of_other_roles(cluster: &Cluster, own: &BTreeMap<&str, &str>
 
 pub fn placeholder_finding(key: &str, user: &str) -> Finding {
     let message = format!(
-        "{key}: the password of User:{user} is a placeholder, so anybody can log in with its text; want a real password, \
-         or its config provider in the properties"
+        "{key}: the password of User:{user} is a placeholder, so anybody can log in with its text: set a real \
+         password, or add its config provider to the properties"
     );
     property_warning(Reason::PasswordIsPlaceholder, &message)
 }

@@ -90,40 +90,53 @@ impl Pool {
         }
         let roles = ProcessRoles::new(&pool.roles);
         if roles.is_none() {
-            findings.add("roles", format!("pool {name}: want broker, controller, or both, each once"));
+            findings.add(
+                "roles",
+                format!("pool {name} has invalid roles, expected broker, controller, or both, each listed once"),
+            );
         }
         let replicas = pool.replicas;
         if replicas == 0 {
-            findings.add("replicas", format!("pool {name} has no replicas; want at least 1"));
+            findings.add("replicas", format!("pool {name} has no replicas, expected at least 1"));
         }
         if replicas > MAX_REPLICAS {
-            findings.add("replicas", format!("pool {name} has {replicas} replicas; want at most {MAX_REPLICAS}"));
+            findings.add("replicas", format!("pool {name} has {replicas} replicas, expected at most {MAX_REPLICAS}"));
         }
         let max = pool.max_replicas.unwrap_or(replicas);
         if pool.max_replicas.is_some() && !(replicas..=MAX_REPLICAS).contains(&max) {
-            let message =
-                format!("pool {name} has maxReplicas {max}; want from replicas ({replicas}) to {MAX_REPLICAS}");
+            let message = format!(
+                "pool {name} has maxReplicas {max}, expected a value from replicas ({replicas}) to {MAX_REPLICAS}"
+            );
             findings.add("maxReplicas", message);
         }
         if pool.max_replicas.is_some() && roles.is_some_and(ProcessRoles::is_controller) {
-            findings.add("maxReplicas", format!("pool {name} has controllers; want maxReplicas only for brokers"));
+            findings.add(
+                "maxReplicas",
+                format!("pool {name} has controllers: set maxReplicas only in a pool of dedicated brokers"),
+            );
         }
         let first = pool.node_ids.first;
         let last = pool.node_ids.last.map_or(u64::from(first) + u64::from(DEFAULT_NODE_ID_COUNT) - 1, u64::from);
         let last_ordinal = u64::from(pool.ordinals_start) + u64::from(max.max(1)) - 1;
         let highest = u64::from(first) + last_ordinal;
         if last > u64::from(MAX_ORDINAL) {
-            findings.add("nodeIds", format!("pool {name}: node ids end at {last}; Kafka's end at {MAX_ORDINAL}"));
+            findings.add(
+                "nodeIds",
+                format!("pool {name}: the last node id is {last}, but Kafka's maximum is {MAX_ORDINAL}"),
+            );
         } else if highest > last {
             let ordinals = format!("pool {name}: ordinals {}..{last_ordinal}", pool.ordinals_start);
-            findings.add("nodeIds", format!("{ordinals} need node ids up to {highest}; its range is {first}..{last}"));
+            findings.add(
+                "nodeIds",
+                format!("{ordinals} need node ids up to {highest}, but the pool's range is {first}..{last}"),
+            );
         }
         let rack = pool.rack.as_deref().map(str::parse::<Template>).transpose().unwrap_or_else(|error| {
             findings.add("rack", format!("pool {name}: {error}"));
             None
         });
         if pool.rack.as_deref().is_some_and(|rack| rack.trim().is_empty()) {
-            findings.add("rack", format!("pool {name} has an empty rack; want a name, or no `rack`"));
+            findings.add("rack", format!("pool {name} has an empty rack: set a name, or remove `rack`"));
         }
         match (roles, u32::try_from(last)) {
             (Some(roles), Ok(last)) if findings.0.is_empty() => Ok(Self {
@@ -237,24 +250,24 @@ mod tests {
         let check = |yaml: &str, want: &str| assert_eq!(pool(yaml).unwrap_err(), want);
         check(
             "{statefulSet: k, roles: [broker], replicas: 3, nodeIds: {first: 10, last: 11}}",
-            "nodeIds: pool k: ordinals 0..2 need node ids up to 12; its range is 10..11",
+            "nodeIds: pool k: ordinals 0..2 need node ids up to 12, but the pool's range is 10..11",
         );
         check(
             "{statefulSet: k, roles: [broker], replicas: 1, nodeIds: {first: 4294967295}}",
-            "nodeIds: pool k: node ids end at 4294968294; Kafka's end at 2147483647",
+            "nodeIds: pool k: the last node id is 4294968294, but Kafka's maximum is 2147483647",
         );
         check(
             "{statefulSet: k, roles: [broker], replicas: 2147483647, nodeIds: {last: 2147483647}}",
-            "replicas: pool k has 2147483647 replicas; want at most 10000",
+            "replicas: pool k has 2147483647 replicas, expected at most 10000",
         );
         check(
             "{statefulSet: k, roles: [broker], replicas: 1, maxReplicas: 3, nodeIds: {first: 10, last: 11}}",
-            "nodeIds: pool k: ordinals 0..2 need node ids up to 12; its range is 10..11",
+            "nodeIds: pool k: ordinals 0..2 need node ids up to 12, but the pool's range is 10..11",
         );
         check(
             "{statefulSet: k, roles: [broker, controller], replicas: 3, maxReplicas: 2}",
-            "maxReplicas: pool k has maxReplicas 2; want from replicas (3) to 10000; \
-             maxReplicas: pool k has controllers; want maxReplicas only for brokers",
+            "maxReplicas: pool k has maxReplicas 2, expected a value from replicas (3) to 10000; maxReplicas: pool k \
+             has controllers: set maxReplicas only in a pool of dedicated brokers",
         );
         check(
             "{statefulSet: k, roles: [broker], replicas: 1, rack: '{pod'}",
@@ -262,12 +275,12 @@ mod tests {
         );
         check(
             "{statefulSet: k, roles: [broker], replicas: 1, rack: ' '}",
-            "rack: pool k has an empty rack; want a name, or no `rack`",
+            "rack: pool k has an empty rack: set a name, or remove `rack`",
         );
         check(
             "{statefulSet: K, roles: [broker, broker], replicas: 0}",
-            "statefulSet: \"K\" is not a valid StatefulSet name; roles: pool K: want broker, controller, or both, each once; \
-             replicas: pool K has no replicas; want at least 1",
+            "statefulSet: \"K\" is not a valid StatefulSet name; roles: pool K has invalid roles, expected broker, \
+             controller, or both, each listed once; replicas: pool K has no replicas, expected at least 1",
         );
     }
 }

@@ -86,7 +86,7 @@ pub fn demoted_principals(cluster: &Cluster, listener: &Listener, lines: &[Prope
 pub(super) fn mapping_violations(cluster: &Cluster, node: &ClusterNode, lines: &[PropertyLine]) -> Vec<String> {
     let listeners = cluster.listeners_of(node).filter(|listener| !listener.allows_super_users);
     let with_builder = listeners.filter(|listener| has_own_builder(lines, listener));
-    let want = format!("want no {BUILDER_KEY} on it, because only Kafka's own class applies {RULES_KEY}");
+    let want = format!("remove {BUILDER_KEY} from this listener, because only Kafka's own class applies {RULES_KEY}");
     with_builder.map(|listener| format!("listener {} has allowSuperUsers: false; {want}", listener.name)).collect()
 }
 

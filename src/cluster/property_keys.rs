@@ -17,7 +17,7 @@ pub(crate) fn key_rejection(key: &str) -> Option<String> {
     // The name of a variable, and so its key, may have megabytes.
     let shown = || key.chars().take(200).collect::<String>();
     if key.is_empty() || key.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        return Some(format!("{:?} is not a valid key; want one without blanks", shown()));
+        return Some(format!("{:?} is not a valid key, expected a name without spaces", shown()));
     }
     if key == "control.plane.listener.name" {
         return Some(format!("`{key}` is not supported in KRaft mode"));

@@ -46,7 +46,7 @@ impl<'a> SchemaCheck<'a> {
         }
         let schema = self.resolve(schema);
         if let Some((count, max)) = length_over_limit(node, schema) {
-            let message = format!("{} has {count} entries; want at most {max}", display_name(path));
+            let message = format!("{} has {count} entries, expected at most {max}", display_name(path));
             return self.add_finding(position, message);
         }
         match &node.kind {
@@ -64,7 +64,10 @@ impl<'a> SchemaCheck<'a> {
                 let found = describe_value(node);
                 let wanted = describe_expected_value(schema);
                 let example = self.example(node, schema).map(|text| format!(", such as {text}")).unwrap_or_default();
-                self.add_finding(node.position, format!("{} is {found}; want {wanted}{example}", display_name(path)));
+                self.add_finding(
+                    node.position,
+                    format!("{} is {found}, expected {wanted}{example}", display_name(path)),
+                );
             }
         }
     }
@@ -106,7 +109,7 @@ impl<'a> SchemaCheck<'a> {
                 self.unknown_keys.insert(*position, absent.map(str::to_owned));
                 let hint = match near {
                     Some(near) => format!("did you mean `{near}`?"),
-                    None => format!("known here: {}", known.join(", ")),
+                    None => format!("valid keys are: {}", known.join(", ")),
                 };
                 self.add_finding(*position, format!("unknown key `{key}`; {hint}"));
             }
@@ -255,19 +258,20 @@ mod tests {
         assert_eq!(
             findings(yaml),
             [
-                r#"1:13 `apiVersion` is "kraftlet.dev/v2"; want kraftlet.dev/v1"#,
-                "3:7 `name` is a list; want a string",
-                r#"5:9 `formed` is "yes"; want true or false"#,
-                "6:1 unknown key `repliacs`; known here: agent, apiVersion, approvals, authorizer, bindHost, bootstrapService, certificates, clients, \
-                 clusterDomain, clusterId, consumerLagMetrics, formed, host, kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, \
-                 properties, propertiesFolder, quorum, reload, runFolder, scramUsers, scramUsersFolder, service, storage, \
+                r#"1:13 `apiVersion` is "kraftlet.dev/v2", expected kraftlet.dev/v1"#,
+                "3:7 `name` is a list, expected a string",
+                r#"5:9 `formed` is "yes", expected true or false"#,
+                "6:1 unknown key `repliacs`; valid keys are: agent, apiVersion, approvals, authorizer, bindHost, \
+                 bootstrapService, certificates, clients, clusterDomain, clusterId, consumerLagMetrics, formed, host, \
+                 kafkaVersion, kind, listeners, membership, metadataVersion, name, namespace, pools, properties, \
+                 propertiesFolder, quorum, reload, runFolder, scramUsers, scramUsersFolder, service, storage, \
                  strictProperties, superUsers, topics",
                 "7:1 unknown key `Pools`; did you mean `pools`?",
-                r#"10:19 `pools[0].roles[1]` is "voter"; want broker or controller"#,
-                r#"11:13 `pools[0].replicas` is "-1"; want a whole number from 0 to 4294967295"#,
+                r#"10:19 `pools[0].roles[1]` is "voter", expected broker or controller"#,
+                r#"11:13 `pools[0].replicas` is "-1", expected a whole number from 0 to 4294967295"#,
                 "12:3 duplicate key `replicas`",
-                r#"14:19 `listeners[0].port` is "70000"; want a whole number from 0 to 65535"#,
-                r#"14:31 `listeners[0].for` is "clients"; want a list"#,
+                r#"14:19 `listeners[0].port` is "70000", expected a whole number from 0 to 65535"#,
+                r#"14:31 `listeners[0].for` is "clients", expected a list"#,
             ]
         );
     }

@@ -43,8 +43,8 @@ pub(crate) fn check_security(check: &mut PropertyCheck<'_>) {
         }
         if is_client && listener.security_protocol.has_sasl() && cluster.agent.sasl.is_none() {
             let message = format!(
-                "listener {} needs a SASL login, and the agent has none, so it cannot observe Kafka there; want \
-                 agent.sasl in the settings",
+                "listener {} requires SASL credentials, and the agent has none, so it cannot query Kafka on this \
+                 listener: set agent.sasl in the settings",
                 listener.name
             );
             check.findings.push(property_warning(Reason::QuorumNotObservable, &message));
@@ -67,16 +67,18 @@ pub(crate) fn check_authorizer(check: &mut PropertyCheck<'_>) {
 /// Why this value of `authorizer.class.name` does not fit the setting.
 pub fn authorizer_conflict(authorizer: Authorizer, class: &str) -> Option<&'static str> {
     let message = match (authorizer, class) {
-        (Authorizer::Standard, "") => "no class; to run without one, want `authorizer: none` in the settings",
+        (Authorizer::Standard, "") => {
+            "the value is empty; to run without an authorizer, set `authorizer: none` in the settings"
+        }
         (
             Authorizer::Standard,
             "kafka.security.authorizer.AclAuthorizer" | "kafka.security.auth.SimpleAclAuthorizer",
         ) => "this class needs ZooKeeper",
         (Authorizer::Standard, class) if class != STANDARD_AUTHORIZER && is_misspelt(class, STANDARD_AUTHORIZER) => {
-            "the class is misspelt; without this line, Kafka has its StandardAuthorizer"
+            "the class is misspelt; remove this property to use Kafka's StandardAuthorizer"
         }
         (Authorizer::Standard, _) | (Authorizer::None, "") => return None,
-        (Authorizer::None, _) => "the nodes would be no super users; want no `authorizer: none` in the settings",
+        (Authorizer::None, _) => "the nodes would not be super users; remove `authorizer: none` from the settings",
     };
     Some(message)
 }
@@ -88,8 +90,8 @@ impl PropertyCheck<'_> {
         let key = if self.lines.contains_key(own_key.as_str()) { own_key.as_str() } else { RULES_KEY };
         let is_used = listener.security_protocol == SecurityProtocol::Ssl;
         if is_used && self.literal(key).is_some_and(|rules| !principal_mapping::is_well_formed(rules)) {
-            let want = "want a list of DEFAULT and RULE:<pattern>/<replacement>/, with L or U after it if needed";
-            self.refuse(key, &format!("a rule is malformed; {want}"));
+            let want = "expected a list of DEFAULT and RULE:<pattern>/<replacement>/, optionally followed by L or U";
+            self.refuse(key, &format!("a rule is malformed, {want}"));
         }
     }
 
@@ -122,10 +124,10 @@ impl PropertyCheck<'_> {
             return Some(entry);
         }
         if MODULES.contains(&entry.module.as_str()) {
-            let message = format!("the JAAS line has the login module of another mechanism; want {wanted}");
+            let message = format!("the JAAS line has the login module of another mechanism, expected {wanted}");
             self.warn(Reason::JaasLoginUnusable, &key, &message);
         } else if is_misspelt(&entry.module, wanted) {
-            self.refuse(&key, &format!("the JAAS line has the login module {}; want {wanted}", entry.module));
+            self.refuse(&key, &format!("the JAAS line has the login module {}, expected {wanted}", entry.module));
         }
         None
     }
@@ -137,7 +139,7 @@ impl PropertyCheck<'_> {
         let has_own_login = self.value(&listener.mechanism_key(SaslMechanism::Gssapi, "sasl.login.class")).is_some();
         let is_needed = entry.module == KERBEROS_MODULE && !has_own_login && self.unseen != UnseenInputs::Properties;
         if is_needed && has_name.is_none() {
-            self.refuse(key, &format!("the JAAS line has no serviceName; want that option, or {name}"));
+            self.refuse(key, &format!("the JAAS line has no serviceName: add that option, or set {name}"));
         }
     }
 
@@ -151,7 +153,7 @@ impl PropertyCheck<'_> {
             return;
         }
         let key = listener.mechanism_key(mechanism, JAAS_KEY);
-        let consequence = format!("so nodes cannot log in at listener {}", listener.name);
+        let consequence = format!("so nodes cannot log in on listener {}", listener.name);
         let Some((user, password)) = entry.option("username").zip(entry.option("password")) else {
             if self.unseen != UnseenInputs::Properties {
                 let message = format!("the JAAS line has no username and password, {consequence}");
@@ -178,7 +180,7 @@ impl PropertyCheck<'_> {
         if let Some(defect) = defect.filter(|_| !has_own_validator) {
             self.warn(Reason::JaasLoginUnusable, &key, &format!("{defect}, {consequence}"));
         }
-        self.node_principal(listener, &format!("User:{user}"), &format!("has a {mechanism} login"));
+        self.node_principal(listener, &format!("User:{user}"), &format!("uses {mechanism}"));
     }
 
     /// A new cluster has no ACLs. In a running one an ACL may allow the principal, so this is no refusal.
@@ -191,8 +193,8 @@ impl PropertyCheck<'_> {
             self.is_true("allow.everyone.if.no.acl.found") || super_users.any(|one| one.trim() == principal);
         if is_standard && !is_allowed {
             let message = format!(
-                "listener {} {cause}, so nodes are {principal} there, which is not in superUsers; without ACLs for it, \
-                 the authorizer denies them",
+                "listener {} {cause}, so the nodes authenticate as {principal}, which is not in superUsers; without \
+                 ACLs for it, the authorizer denies them",
                 listener.name
             );
             self.findings.push(property_warning(Reason::NodePrincipalDenied, &message));

@@ -80,7 +80,8 @@ impl ServerProperties {
             let is_same =
                 is_same_value(&in_smallest_unit(&line.key, &line.value), &in_smallest_unit(&used.key, &used.value));
             if !is_same && !is_of_role {
-                messages.push(format!("properties.{group}: {} is hidden by {} ({})", line.key, used.key, used.origin));
+                messages
+                    .push(format!("properties.{group}: {} is overridden by {} ({})", line.key, used.key, used.origin));
             }
         }
         messages
@@ -121,7 +122,8 @@ pub fn properties_from_files<'a>(
         let file = path.display().to_string();
         let stem = path.file_name().and_then(|name| name.to_str()).and_then(|name| name.strip_suffix(".properties"));
         if !stem.is_some_and(|stem| GROUPS.contains(&stem)) {
-            let want = "want all.properties, broker.properties, controller.properties or combined.properties";
+            let want = "invalid file name, expected all.properties, broker.properties, controller.properties or \
+                        combined.properties";
             findings.push(format!("{file}: {want}"));
             continue;
         }

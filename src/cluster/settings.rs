@@ -34,53 +34,54 @@ pub(crate) struct ClusterSettings {
     /// The kind of object that the file describes.
     #[expect(dead_code, reason = "parsing checks the value")]
     pub kind: SettingsKind,
-    /// The name of the cluster. It is in the nodes' certificates, and is the default name of the headless Service.
+    /// The name of the cluster. It appears in the nodes' certificates, and is the default name of the headless Service.
     pub name: String,
-    /// The cluster id, for example from `kraftlet cluster-id`. The id of an existing cluster cannot be changed.
-    /// Without it, the webhook makes the ids of a new cluster, and stores them in kraftlet's state.
+    /// The cluster id, for example from `kraftlet cluster-id`. The id of an existing cluster cannot be changed. If it
+    /// is not set, the webhook generates the ids of a new cluster, and stores them in kraftlet's state.
     #[serde(default)]
     pub cluster_id: Option<String>,
-    /// The Kafka release that runs, for example 4.4.0.
+    /// The Kafka release that the nodes run, for example 4.4.0.
     pub kafka_version: String,
-    /// The metadata version of a new cluster, for example 4.3 or 4.3-IV0; by default the newest of `kafkaVersion`.
+    /// The metadata version of a new cluster, for example 4.3 or 4.3-IV0. Defaults to the newest version that
+    /// `kafkaVersion` supports.
     #[serde(default)]
     pub metadata_version: Option<String>,
-    /// Whether the cluster has run. If so, an empty disk is only formatted if that erases no metadata or other replica.
-    /// The webhook records this by itself.
+    /// Whether the cluster has run before. If it has, an empty disk is formatted only if doing so cannot erase metadata
+    /// or another replica. The webhook records this automatically.
     #[serde(default)]
     pub formed: bool,
     /// How nodes find the voters of the controller quorum.
     #[serde(default)]
     pub quorum: QuorumSettings,
-    /// How the members of a running cluster follow the settings.
+    /// How members are added to and removed from a running cluster when the settings change.
     #[serde(default)]
     pub membership: MembershipSettings,
     /// The StatefulSets whose pods are the nodes of this cluster.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub pools: Vec<PoolSettings>,
-    /// The listeners of the nodes; by default CONTROLLER 9093, INTERNAL 9091 and CLIENT 9092, all with mutual TLS.
+    /// The listeners of the nodes. Defaults to CONTROLLER 9093, INTERNAL 9091 and CLIENT 9092, all with mutual TLS.
     #[serde(default = "default_listeners")]
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub listeners: Vec<ListenerSettings>,
-    /// The namespace; by default that of the pod.
+    /// The namespace of the cluster. Defaults to the pod's namespace.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// The headless Service of the pods; by default it has the cluster's name.
+    /// The headless Service of the pods. Defaults to the cluster's name.
     #[serde(default)]
     pub service: Option<String>,
-    /// A Service of the ready brokers. Its name is in the certificates that kraftlet requests, and is the address in
-    /// the files of clients.
+    /// A Service that selects the ready brokers. Its name is added to the certificates that kraftlet requests, and is
+    /// the bootstrap address in the clients' configuration files.
     #[serde(default)]
     pub bootstrap_service: Option<String>,
     /// The DNS domain of the Kubernetes cluster.
     #[serde(default = "default_cluster_domain")]
     pub cluster_domain: String,
-    /// The host name of a node. A template with the variables {pod} {statefulSet} {ordinal} {nodeId} {namespace}
-    /// {service} {clusterDomain} {name}, and with calculations such as {30000+ordinal}. {podIp}, {hostIp} and {nodeName}
-    /// are only known in the pod itself: use them in `advertisedHost` for clients, not here.
+    /// The host name of a node. It is a template with the variables {pod} {statefulSet} {ordinal} {nodeId} {namespace}
+    /// {service} {clusterDomain} {name}, and with calculations such as {30000+ordinal}. {podIp}, {hostIp} and
+    /// {nodeName} are available only in the pod itself: use them in `advertisedHost` for clients, not here.
     #[serde(default = "default_host")]
     pub host: String,
-    /// The address to which a node binds its listeners, a template; by default all addresses of the pod.
+    /// The address to which a node binds its listeners, as a template. Defaults to all addresses of the pod.
     #[serde(default)]
     pub bind_host: String,
     /// The log directories.
@@ -90,52 +91,55 @@ pub(crate) struct ClusterSettings {
     #[serde(default)]
     #[schemars(extend("maxProperties" = MAX_ENTRIES))]
     pub certificates: BTreeMap<String, CertificateSettings>,
-    /// The applications that get a certificate from the signer, or rights in Kafka; by default none.
+    /// The applications that get a certificate from the signer, or permissions in Kafka. By default there are none.
     #[serde(default)]
     pub clients: Option<ClientSettings>,
     /// How Kafka authorizes clients.
     #[serde(default)]
     pub authorizer: Authorizer,
-    /// Additional super users, for example User:CN=admin. The nodes themselves always are super users.
+    /// Additional super users, for example User:CN=admin. The nodes themselves are always super users.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub super_users: Vec<String>,
-    /// SCRAM users in the first metadata of the cluster, so that clients can log in before any user is created.
+    /// SCRAM users that are written to the cluster's initial metadata, so that clients can log in before any user is
+    /// created.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub scram_users: Vec<ScramUserSettings>,
-    /// The folder where Kafka's container has mounted a Secret. Each key is a SCRAM user, and its value the password. The
-    /// logins follow the Secret. A template, as `host`.
+    /// The folder at which a Secret is mounted in Kafka's container. Each key of the Secret is a SCRAM user, and its
+    /// value is the password. The agents keep the SCRAM credentials in sync with the Secret. The path is a template,
+    /// like `host`.
     #[serde(default)]
     pub scram_users_folder: Option<String>,
-    /// The topics that the agents create and configure. They never delete one.
+    /// The topics that the agents create and configure. The agents never delete a topic.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_TOPICS))]
     pub topics: Vec<TopicSettings>,
-    /// The changes that are intended although they cannot be undone, such as a shorter retention. Each entry works once.
+    /// Approvals for changes that cannot be undone, such as a shorter retention. Each entry can be used once.
     #[serde(default)]
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub approvals: Vec<Approval>,
     /// Properties for server.properties, except for those that kraftlet sets itself.
     #[serde(default)]
     pub properties: PropertiesByRole,
-    /// A folder with further properties (all, broker, controller and combined.properties). It need not exist.
+    /// A folder with additional properties files (all.properties, broker.properties, controller.properties and
+    /// combined.properties). The folder does not have to exist.
     #[serde(default = "default_properties_folder")]
     pub properties_folder: String,
-    /// Whether a property that Kafka would ignore (misspelt, removed, or too new) is an error and not a warning.
+    /// Whether a property that Kafka would ignore (misspelt, removed, or too new) is an error instead of a warning.
     #[serde(default)]
     pub strict_properties: bool,
-    /// The folder to which kraftlet writes Kafka's configuration and keystores. A template, as `host`.
+    /// The folder to which kraftlet writes Kafka's configuration and keystores. It is a template, like `host`.
     #[serde(default = "default_run_folder")]
     pub run_folder: String,
     /// How Kafka reloads a renewed certificate without a restart.
     #[serde(default)]
     pub reload: ReloadSetting,
-    /// The ports of the agent, and its login.
+    /// The agent's ports and SASL credentials.
     #[serde(default)]
     pub agent: AgentSettings,
-    /// Whether the brokers' agents export the lag of consumer groups. Their port then shows the names of groups and
-    /// topics, without a login.
+    /// Whether the brokers' agents export the lag of consumer groups. The agents' port then exposes the names of groups
+    /// and topics without authentication.
     #[serde(default)]
     pub consumer_lag_metrics: bool,
 }
@@ -144,21 +148,21 @@ pub(crate) struct ClusterSettings {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ReloadSetting {
-    /// By kraftlet's SslEngineFactory (KIP-519), which follows the keystore files. It covers all connections, also
-    /// those of the raft client. Kafka needs its jar in CLASSPATH; `init` writes it to the run folder.
+    /// Use kraftlet's SslEngineFactory (KIP-519), which watches the keystore files. It covers all connections,
+    /// including the raft client's. Its jar must be in Kafka's CLASSPATH; `init` writes the jar to the run folder.
     #[default]
     Engine,
-    /// By Kafka's admin API, without a plug-in. It covers most connections; the raft client needs a restart.
+    /// Use Kafka's admin API, without a plug-in. It covers most connections; the raft client needs a restart.
     AdminApi,
 }
 
-/// The ports of the agent, and its login for listeners with SASL.
+/// The agent's ports, and its credentials for listeners with SASL.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct AgentSettings {
-    /// The port for status, metrics and probes. With `scaleDown: auto` it also accepts the start of a drain.
+    /// The port for status, metrics and probes. With `scaleDown: auto` it also accepts requests to start a drain.
     pub port: u16,
-    /// The port for orders, such as a renewal. It is bound to a loopback address only.
+    /// The port for requests from administrators, such as a renewal. It is bound to a loopback address only.
     pub orders_port: u16,
     /// The pod's grace period. If this key is set, even to 300, the preStop hook may wait for most of that time. If it is
     /// not set, the hook waits 10 s, or longer while another node is stopping.
@@ -167,11 +171,11 @@ pub struct AgentSettings {
     /// Whether the agent writes Events about its pod: renewals, failures and conditions that need attention. The
     /// pod's service account then needs a Role that allows it to create events of events.k8s.io.
     pub events: bool,
-    /// The agent's login, for listeners with SASL.
+    /// The agent's credentials for listeners with SASL.
     pub sasl: Option<AgentLogin>,
 }
 
-/// A SASL login.
+/// SASL credentials.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AgentLogin {
@@ -179,7 +183,7 @@ pub struct AgentLogin {
     pub mechanism: SaslMechanism,
     /// The user name.
     pub username: String,
-    /// The file with the password. Line breaks at its end are ignored.
+    /// The file with the password. Trailing line breaks are ignored.
     pub password_file: String,
 }
 
@@ -218,7 +222,7 @@ pub enum QuorumKind {
     /// The voters are in controller.quorum.voters of every node.
     #[default]
     Static,
-    /// The voters are in the metadata log. Nodes find them by controller.quorum.bootstrap.servers.
+    /// The voters are in the metadata log. Nodes find them through controller.quorum.bootstrap.servers.
     Dynamic,
 }
 
@@ -228,11 +232,12 @@ pub enum QuorumKind {
 pub(crate) struct InitialController {
     /// The node id of the controller.
     pub node_id: u32,
-    /// The id of its metadata log directory. It is only used to form the quorum; a replaced disk gets another.
+    /// The directory id of the controller's metadata log. It is used only to form the quorum; a replaced disk gets a
+    /// new id.
     pub directory_id: String,
 }
 
-/// How the members of a running cluster follow the settings.
+/// How members are added to and removed from a running cluster when the settings change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct MembershipSettings {
@@ -240,11 +245,11 @@ pub struct MembershipSettings {
     pub controllers: MembershipMode,
     /// Whether kraftlet drains and unregisters a broker that is no longer in the settings.
     pub brokers: MembershipMode,
-    /// Whether a refused scale-down of the pool with maxReplicas starts the drain, as autoscalers need it; by default
-    /// manual. With auto, every client that reaches the webhook or the agents' port can start that drain.
+    /// Whether a refused scale-down of the pool with maxReplicas starts the drain, which autoscalers need. Defaults to
+    /// manual. With auto, any client that can reach the webhook or the agents' port can start that drain.
     pub scale_down: MembershipMode,
-    /// How fast each broker may send and receive the replicas that are moved; by default without a limit. It must be
-    /// higher than the rate at which records are produced to them.
+    /// The maximum rate at which each broker sends and receives replicas that are being moved. By default there is no
+    /// limit. It must be higher than the rate at which records are produced to those replicas.
     pub throttle_bytes_per_second: Option<NonZeroU32>,
 }
 
@@ -263,13 +268,13 @@ impl Default for MembershipSettings {
     }
 }
 
-/// Whether kraftlet or a person adds and removes members.
+/// Whether kraftlet or an administrator adds and removes members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum MembershipMode {
-    /// kraftlet.
+    /// kraftlet makes the change.
     Auto,
-    /// A person.
+    /// An administrator makes the change.
     Manual,
 }
 
@@ -284,8 +289,8 @@ pub struct PoolSettings {
     pub roles: Vec<NodeRole>,
     /// The number of pods, as in the StatefulSet.
     pub replicas: u32,
-    /// For one pool of dedicated brokers: its StatefulSet may have from replicas to this many pods, without a change of
-    /// the settings.
+    /// The maximum number of pods. The StatefulSet may be scaled between replicas and this number without changing the
+    /// settings. Only one pool may set it, and that pool must consist of dedicated brokers.
     #[serde(default)]
     pub max_replicas: Option<u32>,
     /// The first ordinal, .spec.ordinals.start of the StatefulSet.
@@ -294,10 +299,10 @@ pub struct PoolSettings {
     /// The node ids of this pool: node id = first + ordinal.
     #[serde(default)]
     pub node_ids: NodeIdRange,
-    /// The headless Service of this pool, if it is not the one of the cluster.
+    /// The headless Service of this pool, if it differs from the cluster's Service.
     #[serde(default)]
     pub service: Option<String>,
-    /// The rack of its brokers, a template. By default it is the zone of the pod's machine.
+    /// The rack of the pool's brokers, as a template. Defaults to the zone of the pod's Kubernetes node.
     #[serde(default)]
     pub rack: Option<String>,
 }
@@ -318,7 +323,7 @@ pub enum NodeRole {
 pub struct NodeIdRange {
     /// The node id of the pod with ordinal 0.
     pub first: u32,
-    /// The last node id; by default a pool has 1000 ids, or those below the next pool.
+    /// The last node id. By default a pool has 1000 ids, or fewer if the next pool's range starts earlier.
     pub last: Option<u32>,
 }
 
@@ -326,15 +331,16 @@ pub struct NodeIdRange {
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct StorageSettings {
-    /// The log directories, templates as `host`. They must be below a mount, not its root (lost+found).
-    /// A dedicated controller uses only the directory of the metadata log.
+    /// The log directories, as templates like `host`. Each must be a subdirectory of a mount, because the mount's root
+    /// can contain lost+found. A dedicated controller uses only the directory of the metadata log.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub log_dirs: Vec<String>,
-    /// The metadata log directory; by default the first of `logDirs`. Only a new cluster can choose it: the log of an
-    /// existing node cannot move.
+    /// The metadata log directory. Defaults to the first of `logDirs`. You can choose it only for a new cluster,
+    /// because the log of an existing node cannot be moved.
     pub metadata_log_dir: Option<String>,
-    /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost, each with the
-    /// current time: `events-0@2027-01-05T14:00:00Z`. An entry lapses a day after that time. A name alone has no effect.
+    /// Pods whose empty disk may be formatted even if metadata or records of topics may be lost, each with the current
+    /// time: `events-0@2027-01-05T14:00:00Z`. An entry expires one day after that time. A pod name without a time has
+    /// no effect.
     #[schemars(extend("maxItems" = MAX_NAMES))]
     pub format_empty_disk_of: Vec<String>,
 }
@@ -343,12 +349,12 @@ pub(crate) struct StorageSettings {
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct CertificateSettings {
-    /// The source of the certificate; by default a mounted folder.
+    /// The source of the certificate. Defaults to a mounted folder.
     pub source: SourceSettings,
-    /// The common name of the subject, the same on all nodes; by default `<name>-node`. From cert-manager, a
-    /// certificate that only clients outside Kubernetes see has its first name by default.
+    /// The common name of the subject, which is the same on all nodes. Defaults to `<name>-node`. For a certificate
+    /// from cert-manager that only clients outside Kubernetes see, it defaults to the certificate's first DNS name.
     pub common_name: Option<String>,
-    /// Additional names or addresses in the certificate. Templates, as `host`.
+    /// Additional names or addresses in the certificate. Each is a template, like `host`.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
     pub names: Vec<String>,
     /// The algorithm of the nodes' keys: ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096. The keys that kraftlet
@@ -356,8 +362,8 @@ pub struct CertificateSettings {
     pub key_algorithm: String,
     /// The lifetime of a new certificate, for example 30d, 12h or 90m.
     pub lifetime: String,
-    /// The percentage of its lifetime that a certificate has left, at least, when it is renewed. Each node renews
-    /// earlier, at a time of its own.
+    /// A certificate is renewed while at least this percentage of its lifetime remains. Each node renews somewhat
+    /// earlier, at a different time.
     pub renew_before_percentage: u8,
     /// PEM files with additional trust anchors.
     #[schemars(extend("maxItems" = MAX_ENTRIES))]
@@ -402,7 +408,7 @@ pub struct ScramUserSettings {
     pub name: String,
     /// SCRAM-SHA-256 or SCRAM-SHA-512.
     pub mechanism: SaslMechanism,
-    /// The file with the password. Line breaks at its end are ignored.
+    /// The file with the password. Trailing line breaks are ignored.
     pub password_file: String,
     /// The number of hash iterations.
     #[serde(default = "default_iterations")]
@@ -416,13 +422,13 @@ pub struct PropertiesByRole {
     /// For every node.
     #[schemars(extend("maxProperties" = MAX_NAMES))]
     pub all: BTreeMap<String, String>,
-    /// For nodes that only are brokers.
+    /// For nodes that are only brokers.
     #[schemars(extend("maxProperties" = MAX_NAMES))]
     pub broker: BTreeMap<String, String>,
-    /// For nodes that only are controllers.
+    /// For nodes that are only controllers.
     #[schemars(extend("maxProperties" = MAX_NAMES))]
     pub controller: BTreeMap<String, String>,
-    /// For nodes that are both.
+    /// For nodes that are both broker and controller.
     #[schemars(extend("maxProperties" = MAX_NAMES))]
     pub combined: BTreeMap<String, String>,
 }

@@ -23,7 +23,7 @@ pub fn parse_settings_tree(bytes: &[u8]) -> Result<YamlNode, SettingsFinding> {
 
 pub(crate) fn decode_settings(bytes: &[u8]) -> Result<Cow<'_, str>, SettingsFinding> {
     if bytes.len() > MAX_BYTES {
-        let message = format!("the settings are {} bytes; want at most {MAX_BYTES}", bytes.len());
+        let message = format!("the settings are {} bytes, expected at most {MAX_BYTES}", bytes.len());
         return Err(SettingsFinding::new(TextPosition::START, message));
     }
     decode_text(bytes)
@@ -32,7 +32,7 @@ pub(crate) fn decode_settings(bytes: &[u8]) -> Result<Cow<'_, str>, SettingsFind
 
 pub(crate) fn parse_text(text: &str) -> Result<YamlNode, SettingsFinding> {
     let root = yaml::parse_within(text, LIMITS).map_err(|error| SettingsFinding::new(error.position, error.message))?;
-    let message = "the settings are empty; want a mapping with `apiVersion`, `kind`, …";
+    let message = "the settings are empty, expected a mapping with `apiVersion`, `kind`, …";
     root.ok_or_else(|| SettingsFinding::new(TextPosition::START, message))
 }
 
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn syntax_errors_are_reported_with_their_position() {
-        assert_eq!(finding(b""), "1:1 the settings are empty; want a mapping with `apiVersion`, `kind`, …");
+        assert_eq!(finding(b""), "1:1 the settings are empty, expected a mapping with `apiVersion`, `kind`, …");
         assert_eq!(
             finding(b"a: 1\nb: \xff"),
             "2:4 the text has an invalid byte at line 2, column 4; want a file that is saved as UTF-8"
@@ -68,7 +68,7 @@ mod tests {
         assert_eq!(finding(b"a: !!str 1"), "1:10 tags are not supported");
         assert_eq!(finding(b"a: 1\n---\nb: 2"), "3:1 a second YAML document begins here; want one");
         assert!(finding("- ".repeat(100).as_bytes()).contains("nested deeper than 32 levels"));
-        assert!(finding(&vec![b'a'; 5_000_000]).contains("the settings are 5000000 bytes; want at most 262144"));
+        assert!(finding(&vec![b'a'; 5_000_000]).contains("the settings are 5000000 bytes, expected at most 262144"));
         assert!(finding(&b"- 1\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
         assert!(finding(&b"#\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
         let long = [&b"a: "[..], &[b'x'; 40_000]].concat();

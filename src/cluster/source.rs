@@ -13,16 +13,16 @@ use crate::kubernetes::is_dns_name;
 pub struct SourceSettings {
     /// A folder with tls.crt, tls.key and ca.crt, as cert-manager and KubeDB mount it.
     pub mounted: Option<SourceFolder>,
-    /// The same files in a Secret, which injection mounts at `/etc/kraftlet/certificates/<certificate>`.
+    /// The same files in a Secret, which kraftlet mounts at `/etc/kraftlet/certificates/<certificate>`.
     pub secret: Option<SecretName>,
     /// kraftlet's signer. The key is created in the pod and never leaves it.
     pub signer: Option<SignerSettings>,
     /// A pod certificate (KEP-4317, Kubernetes 1.37). The kubelet creates the key and requests the certificate.
     pub pod_certificate: Option<PodCertificate>,
-    /// A CertificateRequest of cert-manager for each pod. The key is created in the pod and never leaves it. The
-    /// pod's service account must be allowed to create and get certificaterequests. The request contains the names of
-    /// the pod, and cert-manager's approver must check them: if it approves every request, a pod can get a
-    /// certificate with any name.
+    /// A cert-manager CertificateRequest for each pod. The key is created in the pod and never leaves it. The pod's
+    /// service account must be allowed to create and get certificaterequests. The request contains the names of the
+    /// pod, and cert-manager's approver must check them: if it approves every request, a pod can get a certificate with
+    /// any name.
     pub cert_manager: Option<CertManagerSettings>,
     /// kraftlet's own CA in a folder, created on first use. Only for clusters on one machine.
     pub local_ca: Option<SourceFolder>,
@@ -32,11 +32,11 @@ pub struct SourceSettings {
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SourceFolder {
-    /// The path. A template, as `host`.
+    /// The path of the folder. It is a template, like `host`.
     pub folder: String,
 }
 
-/// A Secret of the pod's namespace.
+/// A Secret in the pod's namespace.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SecretName {
@@ -48,7 +48,7 @@ pub struct SecretName {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct SignerSettings {
-    /// The address of the signer; by default kraftlet-signer.kraftlet-system.svc:9643.
+    /// The address of the signer. Defaults to kraftlet-signer.kraftlet-system.svc:9643.
     pub address: Option<String>,
 }
 
@@ -56,7 +56,7 @@ pub struct SignerSettings {
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct PodCertificate {
-    /// The signer name; by default kraftlet.dev/kafka-node, which is kraftlet's signer. The trust anchors must be in
+    /// The signer name. Defaults to kraftlet.dev/kafka-node, which is kraftlet's signer. The trust anchors must be in
     /// the ClusterTrustBundle `<namespace>.<cluster>` of this signer.
     pub signer_name: Option<String>,
 }
@@ -69,7 +69,7 @@ pub struct CertManagerSettings {
     pub issuer: Issuer,
 }
 
-/// An issuer of cert-manager.
+/// A cert-manager issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Issuer {
@@ -137,8 +137,8 @@ impl ConfiguredSource {
         ];
         let count = sources.iter().flatten().count();
         if count > 1 {
-            let want = "want one of mounted, secret, signer, podCertificate, certManager, localCa";
-            return Err(format!("{count} sources; {want}"));
+            let want = "expected only one of mounted, secret, signer, podCertificate, certManager, localCa";
+            return Err(format!("{count} sources are set, {want}"));
         }
         sources.into_iter().flatten().next().unwrap_or_else(|| parse_folder(&mounted_folder(name)).map(Self::Mounted))
     }
@@ -146,7 +146,7 @@ impl ConfiguredSource {
 
 fn parse_folder(path: &str) -> Result<Template, String> {
     if !path.starts_with('/') {
-        return Err(format!("path {path:?}; want an absolute path"));
+        return Err(format!("invalid path {path:?}, expected an absolute path"));
     }
     path.parse::<Template>().map_err(|error| error.to_string())
 }
@@ -158,13 +158,15 @@ fn parse_object_name(name: &str) -> Result<String, String> {
 fn parse_signer_address(address: &str) -> Result<String, String> {
     let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port > 0);
     let is_valid = address.rsplit_once(':').is_some_and(|(host, port)| is_dns_name(host) && is_port(port));
-    is_valid.then(|| address.to_owned()).ok_or_else(|| format!("signer address {address:?}; want <host>:<port>"))
+    is_valid
+        .then(|| address.to_owned())
+        .ok_or_else(|| format!("invalid signer address {address:?}, expected <host>:<port>"))
 }
 
 fn parse_signer_name(name: &str) -> Result<String, String> {
     let is_domain = |domain: &str| is_dns_name(domain) && domain.contains('.');
     let is_valid = name.split_once('/').is_some_and(|(domain, path)| is_domain(domain) && is_dns_name(path));
-    let message = || format!("signer name {name:?}; want <domain>/<path>, for example {SIGNER_NAME}");
+    let message = || format!("invalid signer name {name:?}, expected <domain>/<path>, for example {SIGNER_NAME}");
     is_valid.then(|| name.to_owned()).ok_or_else(message)
 }
 
@@ -201,14 +203,14 @@ mod tests {
         let check = |yaml: &str, want: &str| assert_eq!(source(yaml), Err(want.to_owned()));
         check(
             "{signer: {}, localCa: {folder: /ca}}",
-            "2 sources; want one of mounted, secret, signer, podCertificate, certManager, localCa",
+            "2 sources are set, expected only one of mounted, secret, signer, podCertificate, certManager, localCa",
         );
-        check("{mounted: {folder: tls}}", "path \"tls\"; want an absolute path");
+        check("{mounted: {folder: tls}}", "invalid path \"tls\", expected an absolute path");
         check("{secret: {name: ../x}}", "\"../x\" is not a valid object name");
-        check("{signer: {address: signer}}", "signer address \"signer\"; want <host>:<port>");
+        check("{signer: {address: signer}}", "invalid signer address \"signer\", expected <host>:<port>");
         check(
             "{podCertificate: {signerName: kafka}}",
-            "signer name \"kafka\"; want <domain>/<path>, for example kraftlet.dev/kafka-node",
+            "invalid signer name \"kafka\", expected <domain>/<path>, for example kraftlet.dev/kafka-node",
         );
     }
 }

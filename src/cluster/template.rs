@@ -20,7 +20,8 @@ pub struct Template {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// `{podIp}`, `{hostIp}` or `{nodeName}` of a peer, or without the downward API. The second value is the missing variable.
-    #[error("template {0:?} needs {1}, which is known for this pod only, and only if it is set{way_out}", way_out = way_out(.1))]
+    #[error("template {0:?} needs {1}, which is available only in the pod itself, and only if the variable is \
+             set{way_out}", way_out = way_out(.1))]
     MissingValue(String, &'static str),
     #[error(transparent)]
     Invalid(#[from] ReportedError),
@@ -155,8 +156,8 @@ fn parse_product(term: &str) -> Result<Vec<TemplateFactor>, String> {
             digits.parse().map(TemplateFactor::Number).map_err(|_| format!("{digits} is too large"))
         }
         other => Err(format!(
-            "{other:?} is unknown in braces; want pod, statefulSet, ordinal, nodeId, namespace, service, \
-             clusterDomain, name, podIp, hostIp or nodeName, or a sum over ordinal and nodeId"
+            "unknown variable {other:?}, expected pod, statefulSet, ordinal, nodeId, namespace, service, \
+             clusterDomain, name, podIp, hostIp or nodeName, or a calculation with ordinal and nodeId"
         )),
     });
     sign.into_iter().map(Ok).chain(factors).collect()
@@ -184,10 +185,10 @@ impl FromStr for Template {
         });
         let terms: usize = terms.sum();
         if terms > MAX_TERMS {
-            return Err(malformed(format!("{terms} numbers and variables in braces; want at most {MAX_TERMS}")));
+            return Err(malformed(format!("{terms} numbers and variables in braces, expected at most {MAX_TERMS}")));
         }
         if parts.iter().any(|part| matches!(part, TemplatePart::Text(text) if text.contains('}'))) {
-            return Err(malformed("'}' has no '{'".to_owned()));
+            return Err(malformed("'}' has no matching '{'".to_owned()));
         }
         Ok(Self { source: source.into(), parts: parts.into() })
     }
@@ -212,7 +213,7 @@ mod tests {
         let parse = |text: String| text.parse::<Template>().map(drop).map_err(|error| error.to_string());
         assert_eq!(parse("{1+1+ordinal*10}".repeat(3)), Ok(()));
         let refused = parse(format!("{{{}1}}", "1+".repeat(12))).unwrap_err();
-        assert!(refused.ends_with("13 numbers and variables in braces; want at most 12"), "{refused}");
+        assert!(refused.ends_with("13 numbers and variables in braces, expected at most 12"), "{refused}");
     }
 
     #[test]
@@ -233,10 +234,10 @@ mod tests {
         let check = |template: &str, want: &str| assert_eq!(render(template).unwrap_err().to_string(), want);
         check("{pod", r#"template "{pod": '{' is never closed"#);
         check("a{}b", r#"template "a{}b": the braces are empty"#);
-        check("pod}", r#"template "pod}": '}' has no '{'"#);
+        check("pod}", r#"template "pod}": '}' has no matching '{'"#);
         check(
             "{hostname}",
-            r#"template "{hostname}": "hostname" is unknown in braces; want pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a sum over ordinal and nodeId"#,
+            r#"template "{hostname}": unknown variable "hostname", expected pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a calculation with ordinal and nodeId"#,
         );
         check("{9223372036854775807*nodeId}", r#"template "{9223372036854775807*nodeId}": the number is too large"#);
         check(&format!("{{{}1}}", "1+".repeat(600)), "template of 1203 bytes; want at most 1024");

@@ -103,7 +103,7 @@ pub(crate) fn check_tokens(check: &mut PropertyCheck<'_>) {
     if check.unseen == UnseenInputs::Properties {
         for finding in &mut findings {
             finding.severity = Severity::Warning;
-            finding.message.push_str(", unless the pod's variables or files have it");
+            finding.message.push_str(", unless the pod's variables or files set it");
         }
     }
     check.findings.extend(findings);
@@ -179,7 +179,7 @@ impl<'a> TokenListener<'a, '_> {
         }
 
         for want in self.wants_for_start() {
-            let message = format!("Kafka does not start with listener {}; want {want}", self.name);
+            let message = format!("Kafka does not start with listener {}: set {want}", self.name);
             let mut finding = property_warning(Reason::PropertiesInvalid, &message);
             // A newer release may accept what the known ones reject.
             if version.is_known() {
@@ -195,7 +195,7 @@ impl<'a> TokenListener<'a, '_> {
             return None;
         }
         let message = format!(
-            "listener {} rejects all OAUTHBEARER tokens, because it cannot verify them; want {}",
+            "listener {} rejects all OAUTHBEARER tokens, because it cannot verify them: set {}",
             self.name,
             self.unverified_keys().first().unwrap_or(&self.handler_key())
         );
@@ -208,7 +208,7 @@ impl<'a> TokenListener<'a, '_> {
             return None;
         }
         let message = format!(
-            "listener {} accepts the OAUTHBEARER tokens of every issuer that shares the keys; want {}",
+            "listener {} accepts the OAUTHBEARER tokens of every issuer that shares the keys: set {}",
             self.name,
             self.missing_claim("issuer")?
         );
@@ -232,7 +232,7 @@ impl<'a> TokenListener<'a, '_> {
         };
 
         let message = format!(
-            "listener {} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user; want {want}",
+            "listener {} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user: set {want}",
             self.name
         );
         Some(property_warning(Reason::UnsignedTokensAccepted, &message))

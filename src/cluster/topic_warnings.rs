@@ -44,7 +44,7 @@ impl<'a> TopicDefaults<'a> {
         let version = self.cluster.kafka_version;
         for key in topic.config.keys().filter(|key| kafka::topic_keys(version).all(|known| known.name != *key)) {
             warnings.push(format!(
-                "kraftlet does not know the config {key}. Kafka rejects the topic unless your image has it"
+                "kraftlet does not know the config {key}. Kafka rejects the topic unless your image supports it"
             ));
         }
         // The topic itself and each config take a record of the same batch.

@@ -14,12 +14,12 @@ use crate::kafka::MIN_INSYNC_REPLICAS;
 
 /// Each replication factor, the topics that it is for, and the key of their minimum of replicas in sync.
 const REPLICATION_FACTORS: [(&str, &str, &str); 4] = [
-    ("default.replication.factor", "topics with the default factor", MIN_INSYNC_REPLICAS),
-    ("offsets.topic.replication.factor", "the topic of consumer groups", MIN_INSYNC_REPLICAS),
-    ("transaction.state.log.replication.factor", "the topic of transactions", "transaction.state.log.min.isr"),
+    ("default.replication.factor", "topics with the default replication factor", MIN_INSYNC_REPLICAS),
+    ("offsets.topic.replication.factor", "the consumer offsets topic", MIN_INSYNC_REPLICAS),
+    ("transaction.state.log.replication.factor", "the transaction state topic", "transaction.state.log.min.isr"),
     (
         "share.coordinator.state.topic.replication.factor",
-        "the topic of share groups",
+        "the share group state topic",
         "share.coordinator.state.topic.min.isr",
     ),
 ];
@@ -37,7 +37,8 @@ pub(crate) fn check_replication(check: &mut PropertyCheck<'_>) {
         let Some(factor) = number(key) else { continue };
         if factor > brokers {
             let message = format!(
-                "the replication factor is {factor}, and the number of brokers {brokers}; Kafka cannot create {topics}"
+                "the replication factor is {factor}, but the number of brokers is {brokers}, so Kafka cannot create \
+                 {topics}"
             );
             check.warn(Reason::ReplicationCannotBeMet, key, &message);
         } else if let Some(min) = number(min_key).filter(|min| *min > factor) {
@@ -59,17 +60,17 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
     findings.extend(newer.map(|message| property_warning(Reason::KafkaNewerThanKraftlet, &message)));
     let agent_ports = [cluster.agent.port, cluster.agent.orders_port];
     for listener in cluster.listeners.iter().filter(|listener| agent_ports.contains(&listener.port)) {
-        let message = format!("listener {} has port {}, and the agent has it too", listener.name, listener.port);
+        let message = format!("listener {} uses port {}, which the agent also uses", listener.name, listener.port);
         findings.push(property_warning(Reason::ListenerAddressShared, &message));
     }
     for user in cluster.super_users.iter().filter(|user| is_misspelt_principal(user)) {
         let message =
-            format!("super user {user} will match no client; Kafka writes User:CN=name,O=unit without blanks");
+            format!("super user {user} will match no client; Kafka writes User:CN=name,O=unit without spaces");
         findings.push(property_warning(Reason::TextSuspicious, &message));
     }
     if cluster.super_users.iter().any(|user| user.trim() == "User:") {
-        let message = "super user User: matches every certificate without a subject; want a commonName in the nodes' \
-                       certificate, and that name here";
+        let message = "super user User: matches every certificate without a subject; set a commonName in the nodes' \
+                       certificate, and use that name here";
         findings.push(property_warning(Reason::TextSuspicious, message));
     }
     let names = (cluster.super_users.iter())
@@ -88,21 +89,21 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
 pub fn design_warnings(cluster: &Cluster) -> Vec<Finding> {
     let mut findings = denied_clients(cluster);
     if cluster.controller_ids().count() == 2 {
-        let message =
-            "with two controllers, the cluster stops if either fails, and during each restart; want one or three";
+        let message = "with two controllers, the cluster stops if either fails, and during each restart: use one or \
+                       three controllers";
         findings.push(property_warning(Reason::QuorumNotRedundant, message));
     }
     let mut mechanisms = cluster.listeners.iter().flat_map(|listener| &listener.sasl_mechanisms);
     if cluster.templates.scram_users_folder.is_some() && !mechanisms.any(|mechanism| mechanism.is_scram()) {
-        let message =
-            "no listener has SCRAM, so the users of scramSecret or scramUsersFolder get no login: add a listener";
+        let message = "no listener has SCRAM, so the users of scramSecret or scramUsersFolder cannot log in: add a \
+                       listener with SCRAM";
         findings.push(property_warning(Reason::DeclarationNotApplied, message));
     }
     let of_signer = cluster.certificates.values().filter(|certificate| certificate.is_from_signer());
     for certificate in of_signer.filter(|certificate| certificate.lifetime > SIGNER_MAX_LIFETIME) {
         let message = format!(
-            "certificate {}: by default the signer refuses a lifetime above 90d, and the pods then stay in Init; want a \
-             shorter one, or a higher --max-leaf-lifetime of the signer",
+            "certificate {}: by default the signer refuses a lifetime above 90d, and the pods then stay in Init: \
+             shorten the lifetime, or raise the signer's --max-leaf-lifetime",
             certificate.name
         );
         findings.push(property_warning(Reason::LifetimeNotPermitted, &message));
@@ -116,8 +117,8 @@ fn unused_properties(cluster: &Cluster) -> impl Iterator<Item = Finding> {
     let groups = cluster.properties.by_name().into_iter();
     groups.filter(move |(group, properties)| !properties.is_empty() && !has_pool(group)).map(|(group, _)| {
         let message = format!(
-            "properties.{group} has no effect, because no pool has exactly that role, so Kafka uses its defaults; want \
-             them under properties.all"
+            "properties.{group} has no effect, because no pool has exactly that role, so Kafka uses its defaults: \
+             move these properties to properties.all"
         );
         property_warning(Reason::PropertiesUnused, &message)
     })
@@ -143,8 +144,8 @@ fn shared_addresses(cluster: &Cluster, namespace: Option<&str>) -> Vec<Finding> 
         let shared = addresses.find_map(|(address, pod)| Some((pods.insert(address.clone(), pod)?, pod, address)));
         if let Some((first, second, (host, port))) = shared {
             let message = format!(
-                "listener {}: {first} and {second} advertise the same address {}, so requests reach the wrong broker; \
-                 want one for each, with {{pod}} or {{nodeId}}",
+                "listener {}: {first} and {second} advertise the same address {}, so requests reach the wrong broker: \
+                 use {{pod}} or {{nodeId}} to give each its own",
                 listener.name,
                 host_port(&host, port)
             );

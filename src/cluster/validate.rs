@@ -119,10 +119,10 @@ impl SettingsValidator<'_> {
         }
         // An empty value is most likely a variable that was not replaced.
         if self.root.child("clusterId").is_some() {
-            self.add_finding(&["clusterId"], "`clusterId` is empty; want a string");
+            self.add_finding(&["clusterId"], "`clusterId` is empty, expected a string");
             return None;
         }
-        let want = "needs `clusterId`; without that, kraftlet records it in its state";
+        let want = "needs `clusterId`; without a `clusterId`, kraftlet records this value in its own state";
         if settings.formed {
             self.add_finding(&["formed"], format!("`formed` {want}"));
         }
@@ -154,15 +154,18 @@ impl SettingsValidator<'_> {
             let is_manual = self.settings.membership.brokers == MembershipMode::Manual;
             let mut add = |key, message: String| self.add_finding(&["pools", &index, key], message);
             if pool.has_optional_brokers() && is_manual {
-                add("maxReplicas", "no agent would drain these brokers; want membership.brokers: auto".to_owned());
+                add("maxReplicas", "no agent would drain these brokers; set membership.brokers: auto".to_owned());
             }
             // Only the agents of the pods to remove learn of a scale-down, so two pools would drain into each other.
             if pool.has_optional_brokers() && pools.iter().any(Pool::has_optional_brokers) {
-                add("maxReplicas", "another pool has maxReplicas too; want it in one pool only".to_owned());
+                add("maxReplicas", "another pool has maxReplicas too: set it in only one pool".to_owned());
             }
             replicas += pool.limits.end();
             if replicas > MAX_REPLICAS {
-                add("replicas", format!("the pools have {replicas} replicas; want at most {MAX_REPLICAS} in total"));
+                add(
+                    "replicas",
+                    format!("the pools have {replicas} replicas, expected at most {MAX_REPLICAS} in total"),
+                );
                 break;
             }
             for other in &pools {
@@ -171,22 +174,17 @@ impl SettingsValidator<'_> {
                     add("statefulSet", format!("two pools are called {a}"));
                 } else if other.overlaps(&pool) {
                     let both = format!("{a} ({}) and {b} ({})", other.node_id_range(), pool.node_id_range());
-                    add(
-                        "nodeIds",
-                        format!(
-                            "node ids of pools {both} overlap; want `nodeIds` apart, with another `first` or `last`"
-                        ),
-                    );
+                    add("nodeIds", format!("node ids of pools {both} overlap: change `first` or `last` in `nodeIds`"));
                 }
             }
             pools.push(pool);
         }
         if pools.len() == self.settings.pools.len() {
             if !pools.iter().any(|pool| pool.roles.is_controller()) {
-                self.add_finding(&["pools"], "no pool has the role controller; want one");
+                self.add_finding(&["pools"], "no pool has the role controller: add one");
             }
             if !pools.iter().any(|pool| pool.roles.is_broker()) {
-                self.add_finding(&["pools"], "no pool has the role broker; want one");
+                self.add_finding(&["pools"], "no pool has the role broker: add one");
             }
         }
         pools
@@ -200,7 +198,10 @@ impl SettingsValidator<'_> {
             let has_authorizer = self.settings.authorizer != Authorizer::None;
             let mut add = |key, message: String| self.add_finding(&["listeners", &index, key], message);
             if !listener.allows_super_users && !has_authorizer {
-                add("allowSuperUsers", "every client may do everything; want authorizer: standard".to_owned());
+                add(
+                    "allowSuperUsers",
+                    "without an authorizer, every client may do everything; set authorizer: standard".to_owned(),
+                );
             }
             for other in &listeners {
                 let (a, b) = (&other.name, &listener.name);
@@ -215,12 +216,15 @@ impl SettingsValidator<'_> {
         if listeners.len() == self.settings.listeners.len() {
             let has_controllers = listeners.iter().any(Listener::is_for_controllers);
             if !has_controllers {
-                self.add_finding(&["listeners"], "no listener is for controllers; want one");
+                self.add_finding(&["listeners"], "no listener is for controllers: add one");
             }
             let found = listeners.iter().filter(|one| one.is_for_brokers()).count();
             if found != 1 {
                 let hint = if found == 0 && !has_controllers { DEFAULT_LISTENERS_HINT } else { "" };
-                self.add_finding(&["listeners"], format!("{found} listeners are for brokers; want exactly one{hint}"));
+                self.add_finding(
+                    &["listeners"],
+                    format!("{found} listeners are for brokers, expected exactly one{hint}"),
+                );
             }
         }
         listeners
@@ -236,7 +240,10 @@ impl SettingsValidator<'_> {
             return QuorumVoters::Static;
         }
         if let Some(kafka) = kafka.filter(|kafka| !kafka.is_at_least(3, 9)) {
-            self.add_finding(&["quorum", "type"], format!("Kafka {kafka} has no dynamic quorum; want 3.9 or newer"));
+            self.add_finding(
+                &["quorum", "type"],
+                format!("Kafka {kafka} has no dynamic quorum: use Kafka 3.9 or newer"),
+            );
         }
         let controllers = pools.iter().filter(|pool| pool.roles.is_controller()).flat_map(Pool::nodes);
         let controllers: Vec<NodeId> = controllers.map(|(_, node_id)| node_id).collect();
@@ -249,7 +256,7 @@ impl SettingsValidator<'_> {
             let Some(&node_id) = controllers.iter().find(|id| u32::try_from(id.get()) == Ok(one.node_id)) else {
                 // Once the cluster has formed the list has no use, and may name controllers that were removed.
                 if !self.settings.formed {
-                    let want = "if the cluster has run, want `formed: true`";
+                    let want = "if the cluster has run, set `formed: true`";
                     let message = format!("no controller of any pool has node id {}; {want}", one.node_id);
                     self.add_finding(&node_id_path, message);
                 }
@@ -266,9 +273,9 @@ impl SettingsValidator<'_> {
         // After the quorum has formed, a new controller is an observer until it is added as a voter.
         if initial.is_empty() && controllers.len() > 1 && !self.settings.formed && self.settings.cluster_id.is_some() {
             let message = format!(
-                "{} controllers form a dynamic quorum; want `initialControllers` with a directory id for each \
-                 (`kraftlet new-cluster --quorum dynamic` prints them), or `formed: true` beside the `clusterId` of a \
-                 cluster that has run",
+                "{} controllers form a dynamic quorum: set `initialControllers` with a directory id for each \
+                 (`kraftlet new-cluster --quorum dynamic` prints them), or, if the cluster has run, set `formed: \
+                 true` together with its `clusterId`",
                 controllers.len()
             );
             self.add_finding(&["quorum"], message);
@@ -286,7 +293,7 @@ impl SettingsValidator<'_> {
         let path = ["storage", "metadataLogDir"];
         let metadata_log_dir = storage.metadata_log_dir.as_ref().and_then(|text| self.path_template(&path, text));
         if storage.log_dirs.is_empty() {
-            self.add_finding(&["storage", "logDirs"], "no log directory; want at least one");
+            self.add_finding(&["storage", "logDirs"], "no log directory is set, expected at least one");
         }
         let mut log_dirs = Vec::new();
         for (index, text) in storage.log_dirs.iter().enumerate() {
@@ -313,7 +320,10 @@ impl SettingsValidator<'_> {
         let mut outside_braces = text.split('{').flat_map(|part| part.rsplit('}').next());
         let has_separator = outside_braces.any(|part| part.contains([',', ':']) || part.contains(char::is_control));
         if !text.starts_with('/') || text.trim() != text || has_separator {
-            self.add_finding(path, format!("path {text:?}; want an absolute path without ',', ':' and line breaks"));
+            self.add_finding(
+                path,
+                format!("invalid path {text:?}, expected an absolute path without ',', ':' or line breaks"),
+            );
             return None;
         }
         self.parse(path, text)
@@ -330,7 +340,7 @@ impl SettingsValidator<'_> {
         ];
         for (key, name) in named {
             if let Some(name) = name.filter(|name| !is_dns_name(name)) {
-                let message = format!("{name:?} is not a DNS name; want lower-case letters, digits, '-' and '.'");
+                let message = format!("{name:?} is not a DNS name, expected lower-case letters, digits, '-' and '.'");
                 self.add_finding(&[key], message);
             }
         }
@@ -340,7 +350,8 @@ impl SettingsValidator<'_> {
         for (index, principal) in settings.super_users.iter().enumerate() {
             // StandardAuthorizer splits super.users at ';', because a distinguished name contains commas.
             if !principal.contains(':') || principal.contains(';') {
-                let message = format!("principal {principal:?}; want <type>:<name> without ';', as in User:CN=admin");
+                let message =
+                    format!("invalid principal {principal:?}, expected <type>:<name> without ';', as in User:CN=admin");
                 self.add_finding(&["superUsers", &index.to_string()], message);
             }
         }
@@ -351,7 +362,7 @@ impl SettingsValidator<'_> {
         for (index, listener) in settings.listeners.iter().enumerate() {
             let name = &listener.certificate;
             if name != "node" && !settings.certificates.contains_key(name) {
-                let message = format!("no certificate is called {name:?}; want a name from `certificates`");
+                let message = format!("no certificate is called {name:?}, expected a name from `certificates`");
                 self.add_finding(&["listeners", &index.to_string(), "certificate"], message);
             }
         }
@@ -388,16 +399,17 @@ impl SettingsValidator<'_> {
     fn check_agent(&mut self) {
         let Some(sasl) = &self.settings.agent.sasl else { return };
         if sasl.mechanism.login_mechanism().is_none() {
-            let want = "want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
-            let message = format!("the agent cannot log in with {}; {want}", sasl.mechanism);
+            let want = "expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
+            let message = format!("the agent cannot log in with {}, {want}", sasl.mechanism);
             self.add_finding(&["agent", "sasl", "mechanism"], message);
         }
         let principal = format!("User:{}", sasl.username);
         if sasl.username.is_empty() {
-            self.add_finding(&["agent", "sasl", "username"], "the agent's login has no user name");
+            self.add_finding(&["agent", "sasl", "username"], "the agent's SASL credentials have no user name");
         } else if self.settings.authorizer == Authorizer::Standard && !self.settings.super_users.contains(&principal) {
             // Kafka omits topics without DESCRIBE, without an error. A broker would seem to have no replicas.
-            let message = format!("superUsers does not have {principal:?}; the agent must see every topic");
+            let message =
+                format!("superUsers does not have {principal:?}: add it, because the agent must see every topic");
             self.add_finding(&["agent", "sasl", "username"], message);
         }
     }
@@ -408,22 +420,22 @@ impl SettingsValidator<'_> {
             let index = index.to_string();
             let mut add = |key, message: String| self.add_finding(&["scramUsers", &index, key], message);
             if !user.mechanism.is_scram() {
-                add("mechanism", format!("{} is not SCRAM; want SCRAM-SHA-256 or SCRAM-SHA-512", user.mechanism));
+                add("mechanism", format!("{} is not SCRAM, expected SCRAM-SHA-256 or SCRAM-SHA-512", user.mechanism));
             }
             // ScramMechanism.minIterations and maxIterations.
             if !(4096..=16384).contains(&user.iterations) {
-                add("iterations", format!("{} iterations; want 4096 to 16384", user.iterations));
+                add("iterations", format!("iterations is {}, expected 4096 to 16384", user.iterations));
             }
             if user.name.is_empty() {
                 add("name", "the user has no name".to_owned());
             }
             if !users.insert((&user.name, user.mechanism.to_string())) {
-                add("name", format!("user {:?} has {} twice", user.name, user.mechanism));
+                add("name", format!("user {:?} is listed twice with {}", user.name, user.mechanism));
             }
         }
         let has_users = !self.settings.scram_users.is_empty();
         if let Some(version) = metadata.filter(|version| has_users && !version.supports_scram()) {
-            let message = format!("metadata version {version} has no SCRAM users; want 3.5 or newer");
+            let message = format!("metadata version {version} does not support SCRAM users: use 3.5 or newer");
             self.add_finding(&["scramUsers"], message);
         }
     }

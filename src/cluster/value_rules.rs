@@ -72,11 +72,12 @@ impl PropertyCheck<'_> {
             let is_of_file = matches!(line.origin, PropertyOrigin::File(_));
             let saved = if is_of_file { typography::misread_utf8(&text) } else { None };
             let message = if let Some(character) = typography::stray_character(saved.as_ref().unwrap_or(&text)) {
-                format!("the line has {character}, which Kafka takes literally; want plain ASCII in its place")
+                format!("the property has {character}, which Kafka takes literally: replace it with plain ASCII")
             } else if saved.is_some() {
-                "the line is UTF-8, but Kafka reads it as ISO-8859-1; want escapes such as \\u00fc".to_owned()
+                "the property is saved as UTF-8, but Kafka reads it as ISO-8859-1: use escapes such as \\u00fc"
+                    .to_owned()
             } else if line.value.ends_with([' ', '\t']) {
-                "the value ends with a blank, which a plug-in may take for a part of it".to_owned()
+                "the value ends with whitespace, which a plug-in may treat as part of the value".to_owned()
             } else {
                 continue;
             };
@@ -99,8 +100,8 @@ impl PropertyCheck<'_> {
             let Some(name) = property_keys::providers_in(&line.value).find(is_unknown) else { continue };
             // A password may look like a variable by chance.
             let name = if property_keys::is_secret(&line.key) { "NAME" } else { name };
-            let want = format!("want {name} in config.providers, and config.providers.{name}.class");
-            let message = format!("Kafka does not replace the variable; {want}");
+            let want = format!("add {name} to config.providers, and set config.providers.{name}.class");
+            let message = format!("Kafka does not replace the variable: {want}");
             let is_typed = kafka::config_key(self.cluster.kafka_version, &line.key)
                 .is_some_and(|key| !matches!(key.value_type, "string" | "password" | "list"));
             if is_typed {
@@ -122,7 +123,7 @@ impl PropertyCheck<'_> {
         if let Some((bytes, count)) = self.numbers(buffer, threads)
             && bytes.checked_div(count).is_none_or(|each| each <= MIB)
         {
-            self.refuse_pair(buffer, threads, "at least one thread, and more than 1 MiB for each");
+            self.refuse_pair(buffer, threads, "at least one thread, and more than 1 MiB per thread");
         }
     }
 
@@ -151,7 +152,7 @@ impl PropertyCheck<'_> {
     fn log_times(&mut self) {
         let (key, _) = self.retention_key();
         if self.number(key, 1) == Some(0) {
-            self.refuse(key, "the value is 0; want at least 1, or -1 for no limit");
+            self.refuse(key, "the value is 0, expected at least 1, or -1 for no limit");
         }
         self.at_least("log.roll.ms", 1);
         self.at_least("log.roll.jitter.ms", 0);
@@ -174,7 +175,10 @@ impl PropertyCheck<'_> {
                 && total >= 0
                 && (local == -1 || local > total)
             {
-                self.refuse(&key, &format!("the value is {local}; want -2, or at most the total retention of {total}"));
+                self.refuse(
+                    &key,
+                    &format!("the value is {local}, expected -2, or at most the total retention of {total}"),
+                );
             }
         }
     }
@@ -196,7 +200,7 @@ impl PropertyCheck<'_> {
         }
         let overrides = "max.connections.per.ip.overrides";
         if self.number("max.connections.per.ip", 1) == Some(0) && self.value(overrides).is_none_or(str::is_empty) {
-            self.refuse("max.connections.per.ip", &format!("the value is 0; want more, or {overrides}"));
+            self.refuse("max.connections.per.ip", &format!("the value is 0: raise it, or set {overrides}"));
         }
         let is_valid = |entry: &str| {
             let Some((host, count)) = entry.rsplit_once(':') else { return false };
@@ -205,7 +209,7 @@ impl PropertyCheck<'_> {
         };
         let entries = self.literal(overrides).unwrap_or_default().trim_end_matches([',', ' ']);
         if !entries.is_empty() && !entries.split(',').all(is_valid) {
-            self.refuse(overrides, "want a list of <host or address>:<number>");
+            self.refuse(overrides, "invalid value, expected a list of <host or address>:<number>");
         }
     }
 
@@ -224,15 +228,21 @@ impl PropertyCheck<'_> {
         {
             self.refuse(
                 LISTENER_KEY,
-                &format!("the node has no listener {name}; without this line, tiered storage uses the one for brokers"),
+                &format!(
+                    "the node has no listener {name}; without this property, tiered storage uses the listener for \
+                     brokers"
+                ),
             );
         }
         if let Some(name) = unknown_listener {
-            let want = format!("want names from {}", listeners.join(", "));
-            self.refuse("early.start.listeners", &format!("the node has no listener {name}; {want}"));
+            let want = format!("expected names from {}", listeners.join(", "));
+            self.refuse("early.start.listeners", &format!("the node has no listener {name}, {want}"));
         }
         if let Some(dir) = unknown_dir.filter(|_| has_cordons && !is_all) {
-            self.refuse("cordoned.log.dirs", &format!("{dir} is not in log.dirs; want some of those, or * alone"));
+            self.refuse(
+                "cordoned.log.dirs",
+                &format!("{dir} is not in log.dirs, expected directories from log.dirs, or * alone"),
+            );
         }
     }
 
@@ -265,26 +275,26 @@ impl PropertyCheck<'_> {
             if let Some(value) = self.literal(key).filter(|value| !is_valid(value))
                 && kafka::config_key(version, key).is_some()
             {
-                self.refuse(key, &format!("the value is {value:?}; want {want}"));
+                self.refuse(key, &format!("the value is {value:?}, expected {want}"));
             }
         }
     }
 
     fn at_least(&mut self, key: &str, min: i64) {
         if let Some(value) = self.number(key, min).filter(|value| *value < min) {
-            self.refuse(key, &format!("the value is {value}; want at least {min}"));
+            self.refuse(key, &format!("the value is {value}, expected at least {min}"));
         }
     }
 
     fn at_most(&mut self, small: KeyWithDefault<'_>, large: KeyWithDefault<'_>) {
         if self.numbers(small, large).is_some_and(|(small, large)| small > large) {
-            self.refuse_pair(small, large, "the first at most the second");
+            self.refuse_pair(small, large, "the first to be at most the second");
         }
     }
 
     fn less_than(&mut self, small: KeyWithDefault<'_>, large: KeyWithDefault<'_>) {
         if self.numbers(small, large).is_some_and(|(small, large)| small >= large) {
-            self.refuse_pair(small, large, "the first less than the second");
+            self.refuse_pair(small, large, "the first to be less than the second");
         }
     }
 
@@ -296,6 +306,6 @@ impl PropertyCheck<'_> {
     fn refuse_pair(&mut self, first: KeyWithDefault<'_>, second: KeyWithDefault<'_>, want: &str) {
         let Some((a, b)) = self.numbers(first, second) else { return };
         let key = if self.lines.contains_key(first.0) { first.0 } else { second.0 };
-        self.refuse(key, &format!("{} is {a}, {} is {b}; want {want}", first.0, second.0));
+        self.refuse(key, &format!("{} is {a} and {} is {b}, expected {want}", first.0, second.0));
     }
 }

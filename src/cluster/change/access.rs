@@ -34,7 +34,8 @@ fn last_acls(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Option<F
     let granted = BTreeSet::from_iter(granted.map(|(right, _)| &right.principal));
     let first = granted.difference(&remaining).next()?;
     Some(needs_care(&format!(
-        "clients.allow: this withdraws the last ACL of {}, which Kafka then denies unless it has ACLs made by hand; the first is {first}",
+        "clients.allow: this withdraws the last ACL of {}, which Kafka then denies unless ACLs were created manually; \
+         the first is {first}",
         pluralize(granted.difference(&remaining).count(), "principal")
     )))
 }
@@ -54,8 +55,8 @@ fn closed(update: SettingsUpdate<'_>) -> Option<Finding> {
     let is_open = is_open(update, now);
     if was_open && !is_open && now.authorizer != Authorizer::None {
         let message = format!(
-            "properties: the end of {ALLOW_EVERYONE_KEY} locks out all clients without a right. Check that each client has \
-             an entry in clients.allow or an ACL"
+            "properties: turning off {ALLOW_EVERYONE_KEY} locks out all clients without an ACL. Check that each \
+             client has an entry in clients.allow or an ACL"
         );
         return Some(Finding::refusal(Reason::OtherClientsAffected, message));
     }
@@ -66,8 +67,8 @@ fn closed(update: SettingsUpdate<'_>) -> Option<Finding> {
     let [old, new] = [before, now].map(|cluster| resources_with_acls(cluster, |_| true));
     let (kind, pattern) = *uncovered(&new, &old).first()?;
     let message = format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the first right for the {kind} {pattern:?} locks out all clients \
-         without one. Check that each of its clients has an entry or an ACL"
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, the first ACL for the {kind} {pattern:?} locks out all clients \
+         without an ACL. Check that each of its clients has an entry or an ACL"
     );
     Some(Finding::refusal(Reason::OtherClientsAffected, message))
 }
@@ -87,8 +88,8 @@ pub(crate) fn opened_resources(update: SettingsUpdate<'_>) -> Vec<Resources<'_>>
 fn opened(update: SettingsUpdate<'_>) -> Option<Finding> {
     let (kind, pattern) = *opened_resources(update).first()?;
     let message = format!(
-        "clients.allow: with {ALLOW_EVERYONE_KEY}, the removal of its last ACL opens the {kind} {pattern:?} to all. It stays \
-         closed until you add the approval that `kubectl kraftlet status` prints"
+        "clients.allow: with {ALLOW_EVERYONE_KEY}, removing its last ACL opens the {kind} {pattern:?} to everyone. It \
+         stays closed until you add the approval that `kubectl kraftlet status` prints"
     );
     Some(Finding::warning(Reason::ResourceOpenedToAll, message))
 }

@@ -11,11 +11,11 @@ use crate::cluster::listener_settings::ClientAuth;
 use crate::cluster::model::{Cluster, ClusterNode};
 use crate::pki::Host;
 
-const CONTROLLER_STAGES: &str = "1. add a listener for controllers with another name and port, below the present one; \
+const CONTROLLER_STAGES: &str = "1. add a listener for controllers with another name and port, below the current one; \
                                  2. put it first; 3. remove the old one";
 
-const BROKER_STAGES: &str = "1. add a listener for clients with another name and port; 2. make it the one for \
-                             brokers, and the old one a listener for clients; 3. remove the old one";
+const BROKER_STAGES: &str = "1. add a listener for clients with another name and port; 2. use the new listener for \
+                             brokers, and the old one for clients; 3. remove the old one";
 
 pub(super) fn listeners(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let mut findings = update.obstacles(listener_mismatch);
@@ -26,8 +26,8 @@ pub(super) fn listeners(update: SettingsUpdate<'_>) -> Vec<Finding> {
             && update.before.listener(&new.name).is_some()
         {
             findings.push(needs_care(&format!(
-                "listeners: the nodes change from {} to {}, which every running pod must already have; if the last \
-                 restart is not complete, revert this until it is",
+                "listeners: the nodes switch from listener {} to {}, which every running pod must already have; if \
+                 the last rolling restart is not complete, revert this change until it is",
                 old.name, new.name
             )));
         }
@@ -71,13 +71,13 @@ fn listener_mismatch(NodeConnection { used, served, .. }: NodeConnection<'_>) ->
             ("listeners[].securityProtocol", used.security_protocol != served.security_protocol),
         ])?,
     };
-    let problem = format!("{keys}: old and new nodes could not reach each other on listener {}", used.name);
+    let problem = format!("{keys}: old and new nodes would be unable to reach each other on listener {}", used.name);
     Some(needs_stages(&problem, if used.is_for_controllers() { CONTROLLER_STAGES } else { BROKER_STAGES }))
 }
 
 fn client_warning(update: SettingsUpdate<'_>, old: &Listener) -> Option<Finding> {
     let name = &old.name;
-    let advice = "use two commits: add a new listener, and remove the old one when its clients have moved";
+    let advice = "make two changes: add a new listener, and remove the old one when its clients have moved";
     let Some(new) = update.now.listener(name) else {
         return Some(needs_care(&format!("listeners: clients that still use {name} lose their access; {advice}")));
     };
@@ -106,7 +106,8 @@ pub(super) fn mechanisms(update: SettingsUpdate<'_>) -> Vec<Finding> {
             return None;
         }
         let problem = format!(
-            "listeners[].saslMechanisms: some nodes would log in at listener {} with {mechanism}, which others reject",
+            "listeners[].saslMechanisms: some nodes would authenticate on listener {} with {mechanism}, which the \
+             other nodes reject",
             used.name
         );
         Some(needs_stages(&problem, "1. add the new mechanism at the end; 2. put it first; 3. remove the old one"))

@@ -37,8 +37,8 @@ fn issuer_finding(one: &CertificateConfig, other: &CertificateConfig) -> Option<
     };
     if [one, other].iter().all(|side| side.is_from_files() || !side.trust_anchor_files.is_empty()) {
         return Some(needs_care(&format!(
-            "{key}: every running pod must already trust the new CA, and every new pod the old one; want both in \
-             `trust` or in ca.crt"
+            "{key}: every running pod must already trust the new CA, and every new pod must trust the old CA: put \
+             both CAs in `trust` or in ca.crt"
         )));
     }
     let problem = format!("{key}: old and new nodes would reject each other, unless both sources have the same CA");
@@ -52,7 +52,7 @@ pub(super) fn trust(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> V
         let kept = &now.certificates.get(name)?.trust_anchor_files;
         let file = old.trust_anchor_files.iter().find(|file| !kept.contains(file))?.display();
         Some(needs_care(&format!(
-            "certificates.{name}.trust: no running node and no client may still depend on {file}"
+            "certificates.{name}.trust: make sure that no running node and no client still depends on {file}"
         )))
     });
     warnings.chain(added_node_trust(before, now)).collect()
@@ -65,8 +65,8 @@ fn added_node_trust(before: &Cluster, now: &Cluster) -> Vec<Finding> {
     for certificate in super_user_certificates(now) {
         for file in certificate.trust_anchor_files.iter().filter(|file| !known.contains(file)) {
             let message = format!(
-                "certificates.{}.trust: each CA in {} could issue the nodes' super user. Unless it is an issuer of the \
-                 nodes, want {LISTENER_FOR_OTHER_CAS}",
+                "certificates.{}.trust: each CA in {} could issue a certificate for the nodes' super user. Unless \
+                 that CA issues the nodes' certificates, use {LISTENER_FOR_OTHER_CAS}",
                 certificate.name,
                 file.display()
             );
@@ -80,23 +80,25 @@ pub(super) fn principals(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let SettingsUpdate { before, now, .. } = update;
     let mut findings = update.obstacles(|connection| {
         let principal = denied_principal(connection)?;
-        let problem =
-            format!("{}: some nodes would be {principal}, which the others deny", principal_keys(connection)?);
+        let problem = format!(
+            "{}: some nodes would authenticate as {principal}, which the other nodes deny",
+            principal_keys(connection)?
+        );
         let stages = "1. add the old and the new principal of the nodes to superUsers; 2. make this change; 3. remove \
-                      a principal from there only when no node has it";
+                      a principal from superUsers only when no node uses it";
         Some(needs_stages(&problem, stages))
     });
     match (before.authorizer, now.authorizer) {
         (Authorizer::None, Authorizer::Standard) => findings.push(needs_care(
-            "authorizer: restarted brokers deny all clients without ACLs; until these exist, list the clients in \
+            "authorizer: restarted brokers deny all clients without ACLs; until their ACLs exist, list the clients in \
              superUsers",
         )),
         (Authorizer::Standard, Authorizer::None) => {
-            findings.push(needs_care("authorizer: every client may then do everything, whatever the ACLs say"));
+            findings.push(needs_care("authorizer: every client may then do everything, regardless of the ACLs"));
         }
         (Authorizer::Standard, Authorizer::Standard) => {
             if uses_logins(now) && before.super_users.iter().any(|user| !now.super_users.contains(user)) {
-                findings.push(needs_care("superUsers: the users with which the nodes log in at each other must stay"));
+                findings.push(needs_care("superUsers: keep the users with which the nodes authenticate to each other"));
             }
         }
         (Authorizer::None, Authorizer::None) => {}
@@ -145,7 +147,8 @@ pub(super) fn agent_login(update: SettingsUpdate<'_>) -> Vec<Finding> {
     });
     if uses_logins(now) && (before.agent.sasl != now.agent.sasl || !uses_logins(before)) {
         findings.push(needs_care(
-            "agent.sasl: the restart stops unless the agents have a login that old and new nodes accept",
+            "agent.sasl: the rolling restart stalls unless the agents have SASL credentials that both old and new \
+             nodes accept",
         ));
     }
     findings

@@ -24,7 +24,7 @@ pub(super) fn log_dirs(update: SettingsUpdate<'_>) -> Vec<Finding> {
         {
             messages.push(format!(
                 "storage.metadataLogDir, by default the first of storage.logDirs: the nodes would start without their \
-                 metadata log in {}. Name that directory in storage.metadataLogDir",
+                 metadata log in {}. Set storage.metadataLogDir to that directory",
                 dir.display()
             ));
         }
@@ -52,8 +52,8 @@ pub(super) fn kafka_version(SettingsUpdate { before, now, .. }: SettingsUpdate<'
         return Vec::new();
     }
     vec![needs_care(&format!(
-        "kafkaVersion: Kafka {release} cannot start if the cluster was created or finalized with a newer release; init \
-         then refuses the disk, and you must revert this"
+        "kafkaVersion: Kafka {release} cannot start if the cluster was created or finalized with a newer release; \
+         init then refuses the disk, and you must revert this change"
     ))]
 }
 
@@ -74,7 +74,7 @@ pub(super) fn scram_users(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>
         return Vec::new();
     }
     vec![without_effect(
-        "scramUsers has no effect after the first start, also for a removed user; in a broker's pod, run \
+        "scramUsers has no effect after the first start, even for a removed user; in a broker's pod, run \
          /run/kraftlet/kafka configs --alter --user NAME with --add-config 'SCRAM-SHA-512=[password=…]' or \
          --delete-config SCRAM-SHA-512",
     )]

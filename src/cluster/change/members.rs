@@ -27,9 +27,13 @@ pub(super) fn name(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>) -> Ve
     }
     let change = format!("name would change from {} to {}", before.name, now.name);
     if before.cluster_id.is_none() && now.cluster_id.is_none() {
-        return vec![Finding::refusal(Reason::ClusterIdChanged, format!("{change}, and so would the cluster id"))];
+        return vec![Finding::refusal(
+            Reason::ClusterIdChanged,
+            format!("{change}, which would also change the cluster id"),
+        )];
     }
-    let message = format!("{change}, by which the pods, the CA and the records of the cluster are found. Keep it");
+    let message =
+        format!("{change}, but kraftlet finds the cluster's pods, CA and stored state by this name. Keep the old name");
     vec![Finding::refusal(Reason::ChangeNeedsStages, message)]
 }
 
@@ -57,7 +61,7 @@ pub(super) fn reused_ids(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let refusal = update.now.pools.iter().flat_map(Pool::nodes).find_map(|(pod, id)| {
         let set = in_use.get(&id).filter(|set| **set != pod.stateful_set())?;
         let message = format!(
-            "pools: {pod} would get the node id {id}, which a pod of pool {set} still uses; want other nodeIds"
+            "pools: {pod} would get the node id {id}, which a pod of pool {set} still uses: choose different nodeIds"
         );
         Some(Finding::refusal(Reason::NodeIdsChanged, message))
     });
@@ -68,7 +72,7 @@ pub(super) fn reused_ids(update: SettingsUpdate<'_>) -> Vec<Finding> {
 pub(super) fn roles(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (pool, _) in update.kept_pools().filter(|(old, new)| old.roles.is_broker() && !new.roles.is_broker()) {
-        let change = format!("pools[].roles: pool {} would lose the role broker", pool.stateful_set);
+        let change = format!("pools[].roles: pool {} would lose the broker role", pool.stateful_set);
         if update.is_of_chart {
             let message = format!("{change} before its replicas are moved; add new pools, and then remove this one");
             findings.push(Finding::refusal(Reason::NodeNotDrained, message));
@@ -101,7 +105,8 @@ pub(super) fn quorum_type(update: SettingsUpdate<'_>) -> Vec<Finding> {
         }
         // This is also the repair of settings that were changed before the quorum.
         (QuorumVoters::Dynamic(_), QuorumVoters::Static) => vec![needs_care(
-            "quorum.type: a dynamic quorum never becomes static again; unless the quorum is still static, want dynamic",
+            "quorum.type: a dynamic quorum never becomes static again; keep the type dynamic unless the quorum is \
+             still static",
         )],
         (QuorumVoters::Static, QuorumVoters::Static) | (QuorumVoters::Dynamic(_), QuorumVoters::Dynamic(_)) => {
             Vec::new()
@@ -130,13 +135,14 @@ pub fn check_voters(now: &Cluster, before: &Cluster) -> Result<(), Finding> {
     let problem = if is_static && changed > 1 {
         let next = if new > kept { old + 1 } else { old - 1 };
         format!(
-            "{changed} controllers would be added or removed at once, and committed records could be lost; want one at \
-             a time, so go to {next} first"
+            "{changed} controllers would be added or removed at once, and committed records could be lost: change one \
+             at a time, so scale to {next} first"
         )
     } else if !is_static && 2 * kept < old {
-        let step = if new > kept { "add the new ones".to_owned() } else { format!("go to {}", old.div_ceil(2)) };
+        let step =
+            if new > kept { "add the new controllers".to_owned() } else { format!("scale to {}", old.div_ceil(2)) };
         format!(
-            "only {kept} of {old} controllers would remain; want at least half of them in each step, so {step} first"
+            "only {kept} of {old} controllers would remain: keep at least half of them in each step, so {step} first"
         )
     } else {
         return Ok(());

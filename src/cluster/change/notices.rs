@@ -26,8 +26,8 @@ pub(super) fn properties(SettingsUpdate { before, now, .. }: SettingsUpdate<'_>)
 fn property_notice(cluster: &Cluster, group: &str, key: &str) -> Option<Finding> {
     if INTERNAL_TOPICS.iter().filter_map(|topic| key.strip_prefix(topic)).any(|rest| CREATION_KEYS.contains(&rest)) {
         return Some(without_effect(&format!(
-            "properties.{group}: {key} has no effect once Kafka has created that topic; its replicas and configs \
-             change with Kafka's tools"
+            "properties.{group}: {key} has no effect once Kafka has created that topic; use Kafka's tools to change \
+             its replicas and configs"
         )));
     }
     let prefix = HANDSHAKE_KEYS.iter().find_map(|suffix| key.strip_suffix(suffix))?;
@@ -36,8 +36,8 @@ fn property_notice(cluster: &Cluster, group: &str, key: &str) -> Option<Finding>
         return None;
     }
     Some(needs_care(&format!(
-        "properties.{group}: {key} also applies between old and new nodes; first let all accept both values, and \
-         remove the old one in a later commit"
+        "properties.{group}: {key} also applies between old and new nodes; first make all nodes accept both values, \
+         and remove the old value in a later change"
     )))
 }
 
@@ -47,7 +47,7 @@ pub(super) fn certificates(SettingsUpdate { before, now, .. }: SettingsUpdate<'_
         let old = before.certificates.get(name);
         if old != Some(new) && now.listeners.iter().all(|listener| listener.certificate.as_ref() != Some(name)) {
             let message =
-                format!("certificates.{name} has no effect until a listener with TLS has it as `certificate`");
+                format!("certificates.{name} has no effect until a TLS listener refers to it in `certificate`");
             findings.push(without_effect(&message));
         } else if let Some(old) = old
             && old.is_from_files()
@@ -73,7 +73,9 @@ pub(super) fn racks(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let warnings = changed.map(|(_, pool)| {
         let key = format!("pools[].rack of pool {}", pool.stateful_set);
         if pool.roles.is_broker() {
-            needs_care(&format!("{key} moves no replica; existing partitions may then have several in one rack"))
+            needs_care(&format!(
+                "changing {key} moves no replicas, so existing partitions may then have several replicas in one rack"
+            ))
         } else {
             without_effect(&format!("{key} has no effect; set it in the pools with brokers"))
         }
@@ -88,21 +90,22 @@ pub(super) fn addresses(SettingsUpdate { before, now, is_of_chart, .. }: Setting
     if before.agent.port != now.agent.port {
         if is_of_chart {
             let message = format!(
-                "agent.port: the chart's NetworkPolicy would close {}, at which the webhook must ask the running pods \
-                 before they restart. Keep that port open with networkPolicy.extraIngress until all have restarted",
+                "agent.port: the chart's NetworkPolicy would close port {}, on which the webhook must query the \
+                 running pods before they restart. Keep that port open with networkPolicy.extraIngress until all pods \
+                 have restarted",
                 before.agent.port
             );
             findings.push(Finding::refusal(Reason::ChangeNeedsStages, message));
         }
         findings.push(needs_care(&format!(
-            "agent.port: until all pods have restarted, NetworkPolicies must admit nodes and webhook to {} and {}; \
-             meanwhile, do not delete pods, scale down or change the CA",
+            "agent.port: until all pods have restarted, NetworkPolicies must allow the nodes and the webhook to reach \
+             ports {} and {}; meanwhile, do not delete pods, scale down or change the CA",
             before.agent.port, now.agent.port
         )));
     }
     if before.agent.orders_port != now.agent.orders_port {
         let port = now.agent.orders_port;
-        let message = format!("agent.ordersPort: kubectl kraftlet reaches restarted pods with --orders-port {port}");
+        let message = format!("agent.ordersPort: kubectl kraftlet needs --orders-port {port} to reach restarted pods");
         findings.push(needs_care(&message));
     }
     if before.templates.bind_host != now.templates.bind_host {

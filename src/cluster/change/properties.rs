@@ -67,7 +67,8 @@ fn removed_lines(cluster: &Cluster, before: &ServerProperties, now: &ServerPrope
     let removed = keys.filter(|key| now.line_in_use(key).is_none()).filter_map(|key| before.line_in_use(key));
     let warning = |line: &PropertyLine| {
         without_effect(&format!(
-            "properties: pods that were started with {} keep their value until they restart; to change it now, write the new one",
+            "properties: pods that were started with {} keep their value until they restart; to change it now, set \
+             the new value explicitly",
             line.key
         ))
     };

@@ -39,14 +39,14 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["clients"],
         kind: ChangeKind::AtOnce,
-        note: "The signer applies it to the next request. The ACLs follow when most controllers have it. You must \
-               accept a change that [affects other clients](rules.md#acls-of-applications).",
+        note: "The signer applies it to the next request. The ACLs are updated when most controllers have the new \
+               settings. You must accept a change that [affects other clients](rules.md#acls-of-applications).",
         check: Some(access::other_clients),
     },
     ChangeRule {
         keys: &["topics[]"],
         kind: ChangeKind::AtOnce,
-        note: "The agents [apply them](declarations.md#topics) when most brokers have them.",
+        note: "The agents [apply them](declarations.md#topics) when most brokers have the new settings.",
         check: Some(topics::check),
     },
     ChangeRule {
@@ -58,60 +58,60 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["scramUsersFolder"],
         kind: ChangeKind::AtOnce,
-        note: "The agents [read the folder](declarations.md#scram-users) once their pods have its mount.",
+        note: "The agents [read the folder](declarations.md#scram-users) once it is mounted in their pods.",
         check: None,
     },
     ChangeRule {
         keys: &["consumerLagMetrics", "membership", "pools[].maxReplicas"],
         kind: ChangeKind::AtOnce,
-        note: "The agents apply it.",
+        note: "The agents apply the change.",
         check: None,
     },
     ChangeRule {
         keys: &["pools[].statefulSet"],
         kind: ChangeKind::AtOnce,
-        note: "Another name is another pool, which needs other node ids. The chart restarts all pods if a pool of \
-               controllers is added or removed.",
+        note: "A different name creates a new pool, which needs different node ids. The chart restarts all pods if a \
+               pool of controllers is added or removed.",
         check: Some(members::reused_ids),
     },
     ChangeRule {
         keys: &["pools[].replicas"],
         kind: ChangeKind::AtOnce,
-        note: "A dynamic quorum must keep half of its controllers in each step. A static one changes by one, and \
-               needs a restart. So do the default replication factors, which follow the first three brokers.",
+        note: "A dynamic quorum must keep half of its controllers in each step. A static quorum changes by one \
+               controller at a time, and needs a restart. The default replication factors follow the number of \
+               brokers up to three, and also need a restart.",
         check: Some(members::voters),
     },
     ChangeRule {
         keys: &["formed", "strictProperties", "storage.formatEmptyDiskOf[]"],
         kind: ChangeKind::NextStart,
-        note: "They decide what `init` refuses.",
+        note: "These settings determine what `init` refuses.",
         check: None,
     },
     ChangeRule {
         keys: &["kafkaVersion"],
         kind: ChangeKind::Restart,
-        note: "An older release starts only [until the features are finalized](../upgrade-kafka.md).",
+        note: "You can downgrade to an older release only [until the features are finalized](../upgrade-kafka.md).",
         check: Some(disks::kafka_version),
     },
     ChangeRule {
         keys: &["properties"],
         kind: ChangeKind::Restart,
-        note: "[Defaults for topics change at once](kafka-configuration.md#changes-without-a-restart), and \
-               a shorter retention needs [an approval](approvals.md). Kafka keeps the \
-               values with which it has created its internal topics. Old and new nodes must accept each other's \
-               passwords and ciphers.",
+        note: "[Defaults for topics change at once](kafka-configuration.md#changes-without-a-restart), and a shorter \
+               retention needs [an approval](approvals.md). Kafka's internal topics keep the values with which they \
+               were created. Old and new nodes must accept each other's passwords and ciphers.",
         check: Some(properties::check),
     },
     ChangeRule {
         keys: &["pools[].roles[]"],
         kind: ChangeKind::Restart,
-        note: "A pool of the chart cannot lose the role `broker`: add new pools, and then remove it.",
+        note: "A pool of the chart cannot lose the role `broker`: add new pools, and then remove the old pool.",
         check: Some(members::roles),
     },
     ChangeRule {
         keys: &["pools[].rack"],
         kind: ChangeKind::Restart,
-        note: "No replica moves.",
+        note: "Existing replicas are not moved.",
         check: Some(notices::racks),
     },
     ChangeRule {
@@ -122,7 +122,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
             "certificates.<name>.renewBeforePercentage",
         ],
         kind: ChangeKind::Restart,
-        note: "They do not change a certificate in a Secret or a folder.",
+        note: "These settings do not affect a certificate in a Secret or a folder.",
         check: Some(notices::certificates),
     },
     ChangeRule {
@@ -135,9 +135,9 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["agent.port", "agent.ordersPort", "bindHost"],
         kind: ChangeKind::Restart,
-        note: "During the restart, NetworkPolicies must admit both values of `agent.port`. A new agent does not \
-               see the old ones, so its pod may stop again only after all have restarted. With the chart, you \
-               must accept a new `agent.port`.",
+        note: "During the restart, NetworkPolicies must allow both values of `agent.port`. A restarted agent cannot \
+               reach the old agents, so its pod may stop again only after all pods have restarted. With the chart, \
+               you must accept a new `agent.port`.",
         check: Some(notices::addresses),
     },
     ChangeRule {
@@ -167,9 +167,9 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
             "listeners[].securityProtocol",
         ],
         kind: ChangeKind::Stages,
-        note: "Between nodes: add a listener, let the nodes use it, and remove the old one \
-               ([example](../adopt/README.md#change-a-cluster-without-tls-to-tls)). A listener for clients alone may \
-               change in one step, which can lock out its clients. With the chart, a new port for clients needs \
+        note: "Between nodes: add a listener, switch the nodes to it, and remove the old one \
+               ([example](../adopt/README.md#change-a-cluster-without-tls-to-tls)). A listener that only clients use \
+               may change in one step, which can lock out its clients. With the chart, a new port for clients needs \
                stages: add a listener, move the clients, and remove the old one.",
         check: Some(connections::listeners),
     },
@@ -189,28 +189,30 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["certificates.<name>.source", "listeners[].certificate"],
         kind: ChangeKind::Stages,
-        note: "Between nodes: list both CAs in `trust` and accept `SuperUsersFromOtherCa`, make the change, and remove \
-               them from `trust`. `signer` and `podCertificate` have the same CA, and need one step.",
+        note: "Between nodes: list both CAs in `trust` and accept `SuperUsersFromOtherCa`, make the change, and \
+               remove them from `trust`. `signer` and `podCertificate` have the same CA, so switching between them \
+               takes one step.",
         check: Some(credentials::issuers),
     },
     ChangeRule {
         keys: &["certificates.<name>.commonName", "listeners[].clientAuth", "authorizer", "superUsers[]"],
         kind: ChangeKind::Stages,
-        note: "If the principal of the nodes changes: list both in `superUsers`, make the change, and remove the old \
-               one. Other changes need one step.",
+        note: "If the principal of the nodes changes: list both principals in `superUsers`, make the change, and \
+               remove the old one. Other changes take one step.",
         check: Some(credentials::principals),
     },
     ChangeRule {
         keys: &["agent.sasl"],
         kind: ChangeKind::Stages,
-        note: "Let all nodes accept the new login, change to it, and remove the old one.",
+        note: "Make all nodes accept the new credentials, switch to them, and remove the old credentials.",
         check: Some(credentials::agent_login),
     },
     ChangeRule {
         keys: &["storage.logDirs[]", "storage.metadataLogDir"],
         kind: ChangeKind::Stages,
-        note: "Add a directory at the end in one step. To remove one, also by a revert, move its replicas away and \
-               accept `LogDirsChanged`; [`init` checks that too](repairs.md#remove-a-log-directory). The metadata log stays where it is.",
+        note: "You can add a directory at the end in one step. To remove a directory, even by a revert, move its \
+               replicas away and accept `LogDirsChanged`; [`init` checks that \
+               too](repairs.md#remove-a-log-directory). The metadata log cannot be moved.",
         check: Some(disks::log_dirs),
     },
     ChangeRule {
@@ -222,7 +224,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["scramUsers[]"],
         kind: ChangeKind::FirstStart,
-        note: "Let the users [follow a Secret](../how-to/sasl.md#scram) instead.",
+        note: "[Manage the users in a Secret](../how-to/sasl.md#scram) instead.",
         check: Some(disks::scram_users),
     },
     ChangeRule {
@@ -240,7 +242,7 @@ pub const CHANGE_RULES: &[ChangeRule] = &[
     ChangeRule {
         keys: &["clusterId"],
         kind: ChangeKind::FirstStart,
-        note: "Another id is refused. The same id may move between the settings and kraftlet's state.",
+        note: "A different id is refused. The same id may move between the settings and kraftlet's state.",
         check: Some(members::cluster_id),
     },
     ChangeRule { keys: &["apiVersion", "kind", "name"], kind: ChangeKind::Never, note: "", check: Some(members::name) },

@@ -47,8 +47,8 @@ fn refusals(before: Option<&Cluster>, now: &Cluster) -> Vec<Finding> {
     let refusal = |(old, new): (Option<&DeclaredTopic>, &DeclaredTopic)| {
         let replicas = new.settings.replication_factor.and_then(|count| usize::try_from(count).ok());
         let too_many = replicas.filter(|count| *count > brokers);
-        let too_many =
-            too_many.map(|count| format!("replicationFactor is {count}; want at most the {brokers} brokers"));
+        let too_many = too_many
+            .map(|count| format!("replicationFactor is {count}, expected at most {brokers} (the number of brokers)"));
         let known = old.and_then(|old| old.settings.retention_in_seconds());
         let in_seconds = new.settings.retention_in_seconds().filter(|message| Some(message) != known.as_ref());
         let defect = new.defect.clone().or(too_many).or(in_seconds)?;
@@ -113,7 +113,7 @@ fn with_approval(update: SettingsUpdate<'_>, reason: Reason, problem: &str, held
     if !approvals.of(held, |_| false).is_empty() {
         return vec![Finding::warning(
             reason,
-            format!("{problem}. The settings approve that, unless their approval was used before"),
+            format!("{problem}. The settings approve this change, unless that approval has already been used"),
         )];
     }
 

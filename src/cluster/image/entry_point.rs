@@ -90,8 +90,10 @@ pub fn properties_from_variables(
             VariablePurpose::ClusterId if !value.is_empty() && *value != cluster_id => {
                 let found = quoted(value);
                 findings.push(match &cluster.cluster_id {
-                    Some(_) => format!("{variable}: {found}; want {cluster_id}, the `clusterId` of the settings"),
-                    None => format!("{variable}: {found}; want the same as `clusterId` in the settings"),
+                    Some(_) => format!("{variable} is {found}, expected {cluster_id}, the `clusterId` of the settings"),
+                    None => format!(
+                        "{variable} is {found}, but the settings have no `clusterId`: set `clusterId` to the same value"
+                    ),
                 });
             }
             purpose @ (VariablePurpose::Property | VariablePurpose::EntryPoint) => {
@@ -351,7 +353,8 @@ mod tests {
         ] {
             check(profile, &[(variable, "q0vKzSbHQm6oXGrJv8mYmA")], Ok(&[]));
             check(profile, &[(variable, "")], Ok(&[]));
-            let message = format!("{variable}: \"abc\"; want q0vKzSbHQm6oXGrJv8mYmA, the `clusterId` of the settings");
+            let message =
+                format!("{variable} is \"abc\", expected q0vKzSbHQm6oXGrJv8mYmA, the `clusterId` of the settings");
             check(profile, &[(variable, "abc")], Err(&[&message]));
         }
     }

@@ -15,7 +15,7 @@ shift
 
 PATH=$PATH:/opt/kafka/bin:/opt/bitnami/kafka/bin
 if ! program=$(type -P "kafka-$tool.sh" || type -P "kafka-$tool"); then
-    echo "there is no tool kafka-$tool in PATH; want a name such as topics, acls, configs or console-consumer" >&2
+    echo "there is no tool kafka-$tool in PATH, expected a name such as topics, acls, configs or console-consumer" >&2
     exit 64
 fi
 
@@ -49,7 +49,7 @@ if [[ " $*" = *" --bootstrap-controller"* ]]; then
 elif [[ " $*" = *" --bootstrap-server"* ]]; then
     address=()
 elif [[ -z $servers ]]; then
-    echo "this node has no login for the brokers; run the tool in the pod of a broker" >&2
+    echo "this node has no credentials for the brokers; run the tool in the pod of a broker" >&2
     exit 64
 fi
 login=("$config_option" "$config")
