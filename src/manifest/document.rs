@@ -93,6 +93,6 @@ impl ManifestObject<'_> {
     }
 
     pub(crate) fn not_editable(&self) -> InjectionRefusal {
-        self.refusal(Reason::ManifestInvalid, "it cannot be edited in its present form; want it as kubectl prints it")
+        self.refusal(Reason::ManifestInvalid, "it cannot be edited in its current form: format it as kubectl prints it")
     }
 }

@@ -26,7 +26,7 @@ impl InjectionRefusal {
     }
 
     pub fn invalid_annotation(name: &str, found: &str, want: &str) -> Self {
-        Self::new(Reason::AnnotationInvalid, format!("annotation {name}: {}; want {want}", quoted(found)))
+        Self::new(Reason::AnnotationInvalid, format!("annotation {name} is {}, expected {want}", quoted(found)))
     }
 
     /// Fails with the messages of all these refusals, one a line, so that one edit can correct them, and with the reason of the first.

@@ -32,7 +32,7 @@ pub fn settings_value(config_map: &Value) -> Option<Value> {
 pub fn parse_settings(config_map: &Value) -> SettingsResult {
     let name = object_name(config_map);
     let Some(yaml) = settings_text(config_map) else {
-        let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}; want the settings there");
+        let message = format!("ConfigMap {name} has no key {SETTINGS_KEY}: put the settings under that key");
         return Err(InjectionRefusal::new(Reason::SettingsMissing, message));
     };
     // The text of the settings is not in the message, because it may contain a password.

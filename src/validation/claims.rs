@@ -48,12 +48,12 @@ fn refusal(request: &AdmissionRequest, wanted: &[Value], cluster: &str) -> Injec
     let name = object_name(object);
     let replacement = format!(
         "run `kubectl delete statefulset {name} -n {namespace} --cascade=orphan`, and apply this again. The pods keep \
-         running, and existing claims keep their size and class"
+         running, and existing PVCs keep their size and class"
     );
     let mut pairs = templates(old_object).iter().zip(wanted);
     let Some((old, new)) = pairs.find(|(old, new)| differs_only_in_size(old, new)) else {
         let message = format!(
-            "StatefulSet {name} cannot get other volumeClaimTemplates (in the chart: storageClassName, \
+            "StatefulSet {name} cannot change its volumeClaimTemplates (in the chart: storageClassName, \
              extraVolumeClaimTemplates). To replace it, {replacement}"
         );
         return InjectionRefusal::new(reason, message);

@@ -102,8 +102,9 @@ fn check_advertised_port(request: &AdmissionRequest, stored: &Value) -> Result<(
         return Ok(());
     }
     let message = format!(
-        "Service {} would move away from the advertised port {port}; want the former external.type and \
-         external.firstNodePort. If the clients still reach it, set {ACCEPT_ANNOTATION}: {reason} in settingsAnnotations",
+        "Service {} would move away from the advertised port {port}: restore the previous external.type and \
+         external.firstNodePort. If clients can still reach that port, set {ACCEPT_ANNOTATION}: {reason} in \
+         settingsAnnotations",
         object_name(&request.object)
     );
     Err(InjectionRefusal::new(reason, message))

@@ -63,8 +63,8 @@ impl FormerAgents {
             let Some(pod) = pod else { continue };
             let problem = warning.message.split(". ").next().unwrap_or_default();
             let message = format!(
-                "{problem}, and pod {pod} still has an agent of kraftlet 0.10.0, which waits for no approval. Restart all \
-                 pods with the new agent first, and then make this change"
+                "{problem}, and pod {pod} still has an agent of kraftlet 0.10.0, which does not wait for an approval. \
+                 Restart all pods with the new agent first, and then make this change"
             );
             return Err(InjectionRefusal::new(warning.reason, message));
         }

@@ -85,8 +85,8 @@ impl<'a> VariableChange<'a> {
         let Some(first) = refusals.first() else { return Ok(findings.iter().map(Finding::with_reason).collect()) };
         let messages = Vec::from_iter(refusals.iter().map(|refusal| refusal.message.as_str()));
         let message = format!(
-            "{}. If this is safe by a file, envFrom or a plug-in, add the annotation {ACCEPT_ANNOTATION}: {} to the pod \
-             template (in the chart: podAnnotations)",
+            "{}. If a file, envFrom or a plug-in makes this safe, add the annotation {ACCEPT_ANNOTATION}: {} to the \
+             pod template (in the chart: podAnnotations)",
             messages.join(". Also: "),
             first.reason
         );

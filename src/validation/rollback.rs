@@ -29,9 +29,9 @@ fn advice(request: &AdmissionRequest) -> Option<String> {
     let is_of_helm = annotation(object, RELEASE_ANNOTATION).is_some() && !old_object.is_null();
     is_of_helm.then(|| {
         format!(
-            "If this was a rollback, Helm applies its other objects, such as the Role and the NetworkPolicy. To restore them, \
-             run at once `helm rollback {} REVISION -n {namespace} --no-hooks`, with the last revision whose settings were \
-             admitted. Then go back with helm upgrade",
+            "If this was a rollback, Helm still applies the other objects, such as the Role and the NetworkPolicy. To \
+             restore them, immediately run `helm rollback {} REVISION -n {namespace} --no-hooks`, with the last \
+             revision whose settings were admitted. Then undo the change with helm upgrade",
             ShellQuoted(release)
         )
     })

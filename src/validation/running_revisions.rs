@@ -39,8 +39,8 @@ impl RunningRevisions {
             |revision: &str| config_maps.iter().any(|map| annotation_lists(map, REVISION_ANNOTATION, revision));
         let (_, pod) = self.0.iter().find(|(revision, _)| !is_compared(revision))?;
         let message = format!(
-            "{key} changes, but {pod} has not restarted since an earlier change of the settings. Wait until it has, or first \
-             return to the settings that it runs"
+            "{key} changes, but {pod} has not restarted since an earlier change of the settings. Wait until it has \
+             restarted, or first return to the settings that it runs"
         );
         Some(Finding::refusal(Reason::ChangeNeedsStages, message))
     }

@@ -152,8 +152,9 @@ impl ScaleDown {
             (ClaimRetention::Delete, _) => format!("{removal}. {lost_disks}"),
         };
 
-        let message =
-            format!("StatefulSet {name} would have {after} replicas; its pool in the settings has {wanted}. {advice}");
+        let message = format!(
+            "StatefulSet {name} would have {after} replicas, but its pool in the settings has {wanted}. {advice}"
+        );
         Err(InjectionRefusal::new(BELOW_SETTINGS, message))
     }
 
@@ -168,7 +169,7 @@ impl ScaleDown {
         let end = if self.accepts_undrained || set.accepts_undrained { self.after } else { self.before };
         if set.replicas == 0 && end > self.after {
             let cause =
-                format!("it is stopped, and only running nodes are drained; start it with {end} replicas first");
+                format!("it is stopped, and only running nodes can be drained; start it with {end} replicas first");
             return Err(self.undrained_refusal(&cause));
         }
         let has_voters = |pool: &Pool| pool.stateful_set == self.stateful_set && pool.roles.is_controller();
@@ -200,11 +201,13 @@ impl ScaleDown {
         let command = format!("kubectl kraftlet scale {name} --replicas {after}");
         match cluster.membership.scale_down {
             _ if !self.has_optional_brokers(cluster) => {
-                ". Repeat this until the drain has ended, which takes minutes; a helm rollback must name its revision, \
-                 and keep it with --history-max 0"
+                ". Repeat this until the drain has finished, which takes minutes; a helm rollback must name its \
+                 revision, and keep it with --history-max 0"
                     .to_owned()
             }
-            MembershipMode::Auto => format!(". The drain runs while this request is repeated, as by {command}"),
+            MembershipMode::Auto => {
+                format!(". The drain runs while this request is repeated, for example by {command}")
+            }
             MembershipMode::Manual => format!(". To drain the pods and remove them: {command}"),
         }
     }
@@ -245,8 +248,9 @@ pub(crate) fn check_ordinals(request: &AdmissionRequest, pool: &Pool) -> Result<
     if request.old_object.is_null() || found == first_ordinal(&request.old_object) || found == u64::from(wanted) {
         return Ok(());
     }
-    let message =
-        format!("the ordinals of StatefulSet {name} would start at {found}; those of its pool start at {wanted}");
+    let message = format!(
+        "the ordinals of StatefulSet {name} would start at {found}, but the ordinals of its pool start at {wanted}"
+    );
     Err(InjectionRefusal::new(Reason::NodeIdsChanged, message))
 }
 

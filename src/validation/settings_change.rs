@@ -203,8 +203,8 @@ impl ProposedChange<'_> {
         if !is_stopped || !self.has_other_nodes() || pool_sizes(self.now) == found.collect() {
             return None;
         }
-        let message = "pools and their replicas cannot change while the cluster stops, is stopped, or starts; change \
-                       them in a step of their own, while the cluster runs";
+        let message = "pools and their replicas cannot change while the cluster is stopping, stopped or starting; \
+                       change them in a separate step, while the cluster runs";
         Some(Finding::refusal(Reason::NodeNotDrained, message))
     }
 
@@ -299,8 +299,8 @@ pub fn check_revision(revision: &str, config_map: &Value) -> Result<(), Injectio
         return Ok(());
     }
     let message = format!(
-        "the pod template is for revision {} of the settings, which ConfigMap {} does not have; it must be applied \
-         first, and may have been refused",
+        "the pod template is for revision {} of the settings, which ConfigMap {} does not have; apply the ConfigMap \
+         first, and check whether it was refused",
         quoted(revision),
         object_name(config_map)
     );

@@ -53,7 +53,8 @@ pub(crate) fn check_tokens(
     let [known, defects] = [before, now].map(|lines| cluster::pool_token_defects(cluster, pool, namespace, lines));
     let Some(defect) = defects.iter().find(|defect| !known.contains(defect)) else { return Ok(()) };
     let message = format!(
-        "{defect}. If a file or envFrom has it, give the pod template the annotation {ACCEPT_ANNOTATION}: PropertiesInvalid"
+        "{defect}. If a file or envFrom sets it, give the pod template the annotation {ACCEPT_ANNOTATION}: \
+         PropertiesInvalid"
     );
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }

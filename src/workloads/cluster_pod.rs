@@ -94,12 +94,12 @@ pub fn choose_cluster<T>(
         _ if existing.is_empty() => {
             let label = CLUSTER_ANNOTATION;
             format!(
-                "namespace {namespace} has no pod with the label {label}; select another one with -n. kubectl kraftlet \
-                 status -A lists all clusters"
+                "namespace {namespace} has no pod with the label {label}; select another namespace with -n. kubectl \
+                 kraftlet status -A lists all clusters"
             )
         }
         Some(wanted) => format!("namespace {namespace} has no cluster {wanted}; it has {existing}"),
-        None => format!("namespace {namespace} has the clusters {existing}; want one of them with --cluster"),
+        None => format!("namespace {namespace} has several clusters ({existing}): select one with --cluster"),
     })
 }
 
@@ -229,10 +229,10 @@ mod tests {
         let two = [("events", "events-0"), ("logs", "logs-0")];
         check(&one, None, Ok("events: broker-0 events-2 events-10"));
         check(&two, Some("logs"), Ok("logs: logs-0"));
-        check(&two, None, Err("namespace prod has the clusters events, logs; want one of them with --cluster"));
+        check(&two, None, Err("namespace prod has several clusters (events, logs): select one with --cluster"));
         check(&two, Some("x"), Err("namespace prod has no cluster x; it has events, logs"));
-        let none = "namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. kubectl kraftlet \
-             status -A lists all clusters";
+        let none = "namespace prod has no pod with the label kraftlet.dev/cluster; select another namespace with -n. \
+                    kubectl kraftlet status -A lists all clusters";
         check(&[], None, Err(none));
         check(&[], Some("events"), Err(none));
         let hostile = [("x; rm -r .", "x-0"), ("events", "events-0"), ("events", "events-1\u{1b}[2J")];
