@@ -26,7 +26,7 @@ use crate::{agent_api, program};
 
 #[derive(Debug, Args)]
 pub(crate) struct QuietPeriodArgs {
-    /// How long a client counts as present after its last connection; the nodes must have run for that long
+    /// How long a client counts as active after its last connection; the nodes must have run for at least that long
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_timeout)]
     pub quiet_period: Duration,
 }
@@ -130,7 +130,7 @@ async fn query_sidecar(target: AgentTarget, pod_uid: String) -> SidecarResponse 
     let status = response.map_err(|error| error_chain(&error))?;
     // Pods with `hostNetwork` share the port.
     if status.pod_uid.as_str() != pod_uid {
-        return Err(format!("the sidecar of another pod responds at port {CLIENT_SIDECAR_PORT}"));
+        return Err(format!("the sidecar of another pod responds on port {CLIENT_SIDECAR_PORT}"));
     }
     Ok(status)
 }

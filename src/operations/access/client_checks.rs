@@ -21,10 +21,11 @@ const RECENT: Duration = Duration::from_mins(10);
 const MAX_INIT_DURATION: Duration = Duration::from_mins(1);
 
 const NOT_RENEWED: &str =
-    "clients use certificates that expire soon or have expired; after that they cannot connect again";
+    "clients use certificates that expire soon or have expired; a client cannot reconnect with an expired certificate";
 
-const NOT_LOADED: &str = "applications use certificates that were due to be replaced, and cannot connect again after \
-    their end; restart these pods now, and then on a schedule (docs/how-to/applications.md#restart-in-time)";
+const NOT_LOADED: &str = "applications use certificates that are overdue for replacement, and cannot reconnect after \
+    the certificates expire; restart these pods now, and then on a schedule \
+    (docs/how-to/applications.md#restart-in-time)";
 
 /// `snapshots` name the listeners for clients. Other checks report failures between the nodes.
 pub(super) fn evaluate_clients(
@@ -83,7 +84,7 @@ pub(super) fn uses_settings(pod: &ClusterPod, namespace: &str, settings: &str) -
 /// Each pod comes with the error of its sidecar's last request to the signer.
 pub(super) fn failing_renewals(failures: &[(&ClusterPod, BoundedText)]) -> Option<DoctorFinding> {
     let (_, first_error) = failures.first()?;
-    let cause = "pods cannot renew their certificates, and cannot connect after these have expired";
+    let cause = "pods cannot renew their certificates, and cannot connect after the certificates expire";
     let found = CheckedObject::new(DoctorArea::Kafka, "applications").warning(Reason::ClientFilesNotWritten, cause);
     Some(found.with_evidence(first_error).with_evidence_lines(failures.iter().map(|(pod, _)| describe_pod(pod))))
 }
@@ -114,8 +115,8 @@ pub(crate) fn recent_restore(restored_at: Timestamp, now: Timestamp) -> Option<D
         return None;
     }
     let cause = format!(
-        "the cluster was restored at {restored_at}, and has only the revocations of its backup; revoke again what \
-         `kubectl kraftlet revoke --list` lacks"
+        "the cluster was restored at {restored_at}, and has only the revocations from its backup; repeat any \
+         revocation that is missing from `kubectl kraftlet revoke --list`"
     );
     Some(CheckedObject::new(DoctorArea::Agent, "revocations").warning(Reason::RevocationsMayBeMissing, cause))
 }

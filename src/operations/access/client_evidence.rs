@@ -77,8 +77,8 @@ impl ClientEvidence {
 
     /// The pods that have connected to Kafka, and in which no engine reports what the application has read.
     pub(crate) fn pods_without_engine(&self) -> Vec<RotationHold> {
-        let cause = "it is unknown whether it reads the next CA from its files; if it does, or has restarted with \
-            them, add --trusted-outside";
+        let cause = "it is unknown whether it reads the next CA from its files; if it does, or has restarted since \
+            the files changed, add --trusted-outside";
         let is_unconfirmed = |status: &ClientSidecarStatus| {
             status.engine == ClientEngineState::NotUsed && self.seen.clients.iter().any(|one| is_from(one, status))
         };
@@ -108,7 +108,7 @@ impl ClientEvidence {
                 // The removal ends its connections, and it opens new ones with the present leaf.
                 Some((_, status)) if status.engine == ClientEngineState::Current && has_left(status, old) => {}
                 Some((name, status)) if is_present || !has_returned(status) => {
-                    holds.insert(RotationHold::new(name, format!("{usage}; want its Kafka clients created again")));
+                    holds.insert(RotationHold::new(name, format!("{usage}; recreate its Kafka clients")));
                 }
                 None if is_present || !is_of_pod(client) && !is_replaced(client) => {
                     let cause = format!("{usage} (serial {}){}", certificate.serial, from(client));
@@ -172,13 +172,13 @@ impl ClientEvidence {
         let causes = match self.seen.complete_since() {
             Some(since) if self.is_recent(since) => {
                 vec![format!(
-                    "the nodes have listed their clients since {}; want {}",
+                    "the nodes have been recording their clients only since {}, expected at least {}",
                     date(since),
                     span(self.quiet_period)
                 )]
             }
             Some(_) => Vec::new(),
-            None if self.seen.nodes.is_empty() => vec!["no node lists its clients".to_owned()],
+            None if self.seen.nodes.is_empty() => vec!["no node reports its clients".to_owned()],
             None => self.seen.gaps().iter().map(|gap| format!("no list of clients from {gap}")).collect(),
         };
         causes.into_iter().map(|cause| RotationHold::new(UNKNOWN_CLIENTS, cause)).collect()

@@ -99,8 +99,8 @@ impl ClosedResources {
             return Opening::Approved(entries.iter().map(|entry| format!("{APPROVAL_PREFIX}{}", entry.id())).collect());
         }
         let problem = format!(
-            "{} has lost its last ACL, and stays closed: allow.everyone.if.no.acl.found would open it to every client. To keep \
-             it closed, give it an entry in clients.allow",
+            "{} has lost its last ACL, and stays closed: allow.everyone.if.no.acl.found would open it to every \
+             client. To keep it closed, add an entry for it to clients.allow",
             change.resource
         );
         Opening::Held(approvals.request(&problem, &change, is_used))

@@ -82,7 +82,9 @@ impl Crl {
     fn new(crl: &CertificateRevocationList<'_>, signer: &Certificate) -> Result<Self, ReportedError> {
         let issuer = short_name(signer.subject());
         if !is_complete_and_direct(crl) {
-            return Err(invalid(format!("the CRL of {issuer} is a delta CRL or an indirect one; want a complete CRL")));
+            return Err(invalid(format!(
+                "the CRL of {issuer} is a delta CRL or an indirect CRL, expected a complete CRL"
+            )));
         }
         let ca = parsed(signer);
         let point = crl.extensions().iter().find(|extension| extension.oid == OID_X509_EXT_ISSUER_DISTRIBUTION_POINT);
@@ -154,7 +156,7 @@ mod tests {
         assert_eq!(CrlFile::parse(both.as_bytes(), &trusted).unwrap().verified.len(), 2);
         let partly = CrlFile::parse(both.as_bytes(), &trusted[..1]).unwrap();
         assert_eq!(partly.verified, of_der.verified);
-        assert!(partly.ignored[0].as_str().starts_with("no trusted CA has the name CN=second;"), "{partly:?}");
+        assert!(partly.ignored[0].as_str().starts_with("no trusted CA has the name CN=second:"), "{partly:?}");
     }
 
     #[test]
@@ -176,7 +178,7 @@ mod tests {
         let text = crls.map(|crl| crl.pem().unwrap()).concat();
         let file = CrlFile::parse(text.as_bytes(), std::slice::from_ref(&ca.certificate)).unwrap();
         assert_eq!(Vec::from_iter(file.verified.iter().flat_map(|crl| &crl.serials).map(SerialNumber::as_str)), ["2"]);
-        assert_eq!(file.ignored, [BoundedText::new("the CRL of CN=ca is of a key of that CA that is not trusted")]);
+        assert_eq!(file.ignored, [BoundedText::new("the CRL of CN=ca is signed with an untrusted key of that CA")]);
     }
 
     #[test]

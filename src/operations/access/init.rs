@@ -56,7 +56,7 @@ fn plan_from_files(
     lines.extend(problems.iter().map(Finding::line));
     let for_engine = revocations.engine_list(&NodeCertificate::all_in_chains(&node_certificates(bundles)), now);
     if for_engine.certificate_count() > 0 {
-        lines.push(format!("Kafka refuses {}", pluralize(for_engine.certificate_count(), "revoked certificate")));
+        lines.push(format!("Kafka rejects {}", pluralize(for_engine.certificate_count(), "revoked certificate")));
     }
     Ok((revocation_steps(&inputs.run_folder, &revocations, for_engine.render()).into(), lines))
 }

@@ -40,8 +40,8 @@ pub(crate) fn check_lockout(
         return None;
     }
 
-    let cause =
-        "Kafka has no ACL for the host *, and denies clients without an ACL; give them entries in clients.allow";
+    let cause = "Kafka has no ACL for the host *, and denies clients without an ACL; add entries for these clients \
+        to clients.allow";
     let found = CheckedObject::new(DoctorArea::Kafka, "ACLs").warning(Reason::RightsNotInForce, cause);
     Some(found.with_evidence_lines(denied).with_next(NextCommand::Clients))
 }

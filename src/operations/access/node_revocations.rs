@@ -108,8 +108,11 @@ impl NodeRevocations {
         for old in previous {
             let latest = verified.iter().filter(|new| new.has_same_signer(old)).map(|new| new.this_update).max();
             if latest.is_some_and(|latest| latest < old.this_update) {
-                let message =
-                    format!("the CRL of {} is older than the one of {}", old.issuer, rfc3339(old.this_update));
+                let message = format!(
+                    "the CRL of {} is older than the loaded CRL, which was issued at {}",
+                    old.issuer,
+                    rfc3339(old.this_update)
+                );
                 return Err(ReportedError::new(Reason::CrlIgnored, message));
             }
         }
@@ -121,7 +124,7 @@ impl NodeRevocations {
         let others = self.crls.iter().filter(|(other, _)| *other != path).flat_map(|(_, crls)| crls);
         let count: usize = others.chain(&verified).map(|crl| crl.serials.len()).sum();
         if count > MAX_SERIALS {
-            let message = format!("all CRLs together have {count} serial numbers; want at most {MAX_SERIALS}");
+            let message = format!("all CRLs together have {count} serial numbers, expected at most {MAX_SERIALS}");
             return Err(ReportedError::new(Reason::CrlInvalid, message));
         }
         if !verified.is_empty() {
@@ -146,8 +149,8 @@ impl NodeRevocations {
         };
         let count = mounted.lacks(&self.list, now).filter(is_lost).count();
         let message = format!(
-            "no ConfigMap has {count} of this node's revocations, so a new pod would not have them; kubectl kraftlet \
-             revoke --restore stores them"
+            "no ConfigMap stores {count} of this node's revocations, so a new pod would not have them; run kubectl \
+             kraftlet revoke --restore to store them"
         );
         (count > 0).then_some(Finding::warning(Reason::RevocationsNotStored, message))
     }
@@ -160,7 +163,7 @@ fn is_overdue(change: &Revocation, now: SystemTime) -> bool {
 
 /// `has_fallback` is whether the node has an earlier content of this source.
 fn source_finding(file: &str, error: &ReportedError, has_fallback: bool) -> Finding {
-    let kept = if has_fallback { "; its last good content stays in force" } else { "" };
+    let kept = if has_fallback { "; its last valid content still applies" } else { "" };
     let message = format!("{}: {}{kept}", BoundedText::new(file), error_chain(error));
     let is_refusal = prevents_start(error.reason()) && !has_fallback;
     let severity = if is_refusal { Severity::Refusal } else { Severity::Warning };
@@ -174,7 +177,7 @@ pub(crate) fn prevents_start(reason: Reason) -> bool {
 
 fn stale(path: &str, crl: &Crl, now: SystemTime) -> Option<Finding> {
     let due_at = rfc3339(crl.next_update.filter(|due_at| *due_at < now)?);
-    let message = format!("{path}: the next CRL of {} was due at {due_at}; this one stays in force", crl.issuer);
+    let message = format!("{path}: the next CRL of {} was due at {due_at}; the current CRL still applies", crl.issuer);
     Some(Finding::warning(Reason::CrlStale, message))
 }
 

@@ -13,7 +13,8 @@ pub(crate) fn limits(target: &RevocationTarget, changes: &RevocationList, settin
     match target {
         RevocationTarget::Subject(subject) => {
             if changes.entries().all(|entry| entry.group.is_some()) {
-                limits.push(format!("no node has seen User:{subject}; kubectl kraftlet clients shows the spelling"));
+                limits
+                    .push(format!("no node has seen User:{subject}; check the spelling with kubectl kraftlet clients"));
             }
             if !has_group || settings.is_none_or(trusts_other_cas) {
                 limits.push(OTHER_CAS.to_owned());
@@ -21,8 +22,8 @@ pub(crate) fn limits(target: &RevocationTarget, changes: &RevocationList, settin
         }
         RevocationTarget::Application(pod) if !has_group || pod.unstamped_serials().next().is_some() => {
             limits.push(format!(
-                "{} may have certificates that no node has seen, because their serial numbers do not name the pod; \
-                 --principal reaches all that the signer has issued",
+                "{} may have certificates that no node has seen, because their serial numbers do not identify the \
+                 pod; use --principal to revoke all certificates that the signer has issued",
                 pod.pod
             ));
         }
@@ -37,13 +38,14 @@ pub(crate) fn limits(target: &RevocationTarget, changes: &RevocationList, settin
     for name in BTreeSet::from_iter(subjects.filter(|name| policy.is_some_and(|policy| policy.has_name(name)))) {
         limits.push(format!(
             "clients.allow still permits User:CN={name}, so a new pod or a renewal gets a new certificate. After a \
-             leak, replace the application's pods now; to lock it out, remove it there and run this command again"
+             leak, replace the application's pods now; to lock the application out, remove it from clients.allow and \
+             run this command again"
         ));
     }
     limits
 }
 
-const OTHER_CAS: &str = "of other CAs than the signer's, only the certificates that the nodes report are revoked; \
+const OTHER_CAS: &str = "certificates from CAs other than the signer's are revoked only if a node reports them; \
     revoke the others with --serial or --file, or in a CRL";
 
 fn trusts_other_cas(settings: &Cluster) -> bool {
@@ -73,9 +75,9 @@ mod tests {
         let seen = vec![revocation("1", 0), subject_group(0)];
         for (entries, settings, want) in [
             (seen.clone(), Some(settings("", "")), None),
-            (seen.clone(), Some(settings(", trust: [/trust/partners.crt]", "")), Some("of other CAs")),
-            (seen.clone(), None, Some("of other CAs")),
-            (vec![revocation("1", 0)], Some(settings("", "")), Some("of other CAs")),
+            (seen.clone(), Some(settings(", trust: [/trust/partners.crt]", "")), Some("certificates from CAs other")),
+            (seen.clone(), None, Some("certificates from CAs other")),
+            (vec![revocation("1", 0)], Some(settings("", "")), Some("certificates from CAs other")),
             (vec![subject_group(0)], Some(settings("", "")), Some("no node has seen User:CN=shop")),
             (seen, Some(settings("", allow)), Some("clients.allow still permits User:CN=shop")),
         ] {

@@ -112,17 +112,19 @@ impl RevocationReport {
             one.revocation.serial == change.serial && one.revocation.issuer_id == change.issuer_id
         };
         let Some(found) = self.entries.iter().find(is_same) else {
-            return contradicted("the agent does not have the entry, or it has ended by the pod's clock");
+            return contradicted(
+                "the agent does not have the entry, or the entry has expired according to the pod's clock",
+            );
         };
         if found.revocation.is_undone != change.is_undone {
             return contradicted("the agent has a later change of this entry, or the pod's clock is behind");
         }
         if !change.is_undone && found.revocation.issued_until() < change.issued_until() {
-            return contradicted("its agent refuses only certificates that a node has seen; restart the pod");
+            return contradicted("the agent can revoke only certificates that a node has seen; restart the pod");
         }
         match (change.is_undone, found.is_refused) {
             (true, true) => contradicted("a CRL or another entry still revokes it"),
-            (false, false) => contradicted("it is a present certificate of this node"),
+            (false, false) => contradicted("it is a current certificate of this node"),
             (true, false) => Ok(0),
             (false, true) => Ok(found.ended_connections),
         }
@@ -162,7 +164,7 @@ impl EngineRevocations {
             return Ok(());
         }
         let cause = self.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
-        let message = format!("Kafka's engine has not loaded the present list of revoked certificates{cause}");
+        let message = format!("Kafka's engine has not loaded the current list of revoked certificates{cause}");
         Err(ReportedError::retryable(Reason::RevocationNotInForce, message))
     }
 }

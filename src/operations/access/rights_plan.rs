@@ -148,14 +148,16 @@ impl RightsPlan<'_> {
     /// What is to be done; `None` if nothing.
     pub(crate) fn summary(&self) -> Option<String> {
         let mut parts = Vec::new();
-        parts.extend(name_principals(&self.incomplete_entries).map(|entries| format!("grant the rights of {entries}")));
+        parts.extend(
+            name_principals(&self.incomplete_entries).map(|entries| format!("grant the permissions of {entries}")),
+        );
         if self.new_records.iter().any(|(kind, _)| *kind == RecordKind::TakenOver) {
-            parts.push("take over ACLs that were made by hand".to_owned());
+            parts.push("take over ACLs that were created manually".to_owned());
         }
 
         if !self.withdrawals.is_empty() {
             let records = self.withdrawals.iter().flat_map(|step| &step.records);
-            let rights = pluralize(BTreeSet::from_iter(records.map(|(_, right)| right)).len(), "right");
+            let rights = pluralize(BTreeSet::from_iter(records.map(|(_, right)| right)).len(), "permission");
             parts.push(if self.withdrawals.iter().all(|step| step.acls.is_empty()) {
                 format!("stop managing {rights}")
             } else {

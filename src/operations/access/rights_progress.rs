@@ -23,19 +23,20 @@ pub(crate) fn rights_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> Opti
         "without effect, because the settings have authorizer: none".to_owned()
     } else if present.iter().any(|rights| rights.in_force) {
         let ineffective = cluster::ineffective_right(stored, &cluster::broker_lines(stored));
-        ineffective.map_or("in force".to_owned(), |cause| format!("granted, but {cause}"))
+        ineffective.map_or("applied".to_owned(), |cause| format!("granted, but {cause}"))
     } else if let Some(pod) = behind.first() {
-        format!("pending: {pod} has earlier settings, and gets the present ones within two minutes")
+        format!("pending: {pod} has outdated settings, and gets the current settings within two minutes")
     } else if let Some(condition) = conditions.find(|condition| condition.reason == Reason::RightsNotInForce) {
-        format!("not all in force: {}", condition.message)
+        format!("not all applied: {}", condition.message)
     } else {
         "pending: the agent of the leader has not confirmed them".to_owned()
     };
 
-    let mut lines = format!("clients.allow: {}, {state}\n", pluralize(count, "right"));
+    let mut lines = format!("clients.allow: {}, {state}\n", pluralize(count, "permission"));
     if let Some(entries) = present.iter().find_map(|rights| rights.taken_over.as_ref()) {
         lines += &format!(
-            "clients.allow: the ACLs that were made by hand for {entries} are taken over, and a revert deletes them; to give them back, set keepAcls\n"
+            "clients.allow: kraftlet has taken over the manually created ACLs for {entries}, and a revert deletes \
+             them; to manage them manually again, set keepAcls\n"
         );
     }
     Some(lines)

@@ -106,7 +106,9 @@ impl ClusterAccess {
             }
             RevocationTarget::Certificate(certificate) => vec![entry(certificate)],
             RevocationTarget::Subject(subject) if self.is_node_subject(subject) => {
-                return Err(refusal(format!("{subject} is the subject of the nodes; want one of them with --pod")));
+                return Err(refusal(format!(
+                    "{subject} is the subject of the nodes' certificates: select one node with --pod"
+                )));
             }
             RevocationTarget::Subject(subject) => {
                 let mut entries =
@@ -133,10 +135,10 @@ impl ClusterAccess {
         if entries.is_empty() {
             let message = match target {
                 RevocationTarget::Subject(name) if !name.as_str().contains('=') => format!(
-                    "no node reports such a certificate: if {name} is a login, empty its key in the users' Secret and \
-                     remove its ACLs; for a certificate, expected a principal such as User:CN={name}"
+                    "no node reports such a certificate: if {name} is a SASL user, empty its key in the users' \
+                     Secret and remove its ACLs; for a certificate, expected a principal such as User:CN={name}"
                 ),
-                _ => "no node reports such a certificate; want its serial number or its file".to_owned(),
+                _ => "no node reports such a certificate: specify it with --serial or --file".to_owned(),
             };
             return Err(ReportedError::new(Reason::CertificateNotSeen, message));
         }
@@ -190,7 +192,7 @@ impl ClusterAccess {
         let entries = Vec::from_iter(known.entries().filter(|entry| !entry.has_ended(now)).filter(is_meant).map(undo));
         if entries.is_empty() {
             let message =
-                "the list has no such revocation; --list shows the serial numbers, and a CRL is changed at its CA";
+                "the list has no such revocation; --list shows the serial numbers, and only its CA can change a CRL";
             return Err(ReportedError::new(Reason::CertificateNotSeen, message));
         }
         Ok(entries.into())
@@ -223,7 +225,7 @@ impl ClusterAccess {
             causes.push(format!("{pod}: {}", gap.message));
         }
         let first = causes.first().map_or("", String::as_str);
-        Err(ReportedError::new(Reason::EngineNotUsed, format!("no node can refuse a certificate; {first}")))
+        Err(ReportedError::new(Reason::EngineNotUsed, format!("no node can reject a revoked certificate; {first}")))
     }
 
     /// The pods and names of the installed certificates that must be replaced before these revocations. It is an error
@@ -235,7 +237,10 @@ impl ClusterAccess {
     ) -> Result<Vec<(BoundedText, BoundedText)>, ReportedError> {
         let is_revoked = |one: &PresentedCertificate| entries.entries().any(|entry| entry.covers(one));
         if let Some(ca) = self.node_certificates().flat_map(|(_, one)| &one.issuers).find(|ca| is_revoked(ca)) {
-            return Err(refusal(format!("{} is a CA of the nodes; want a leaf, or a rotation of the CA", ca.subject)));
+            return Err(refusal(format!(
+                "{} is a CA of the nodes: revoke a client or node certificate, or rotate the CA",
+                ca.subject
+            )));
         }
         let knows_subjects = self.node_certificates().next().is_some();
         let may_be_of_node = |entry: &Revocation| {
@@ -246,8 +251,10 @@ impl ClusterAccess {
             && !accepts_unknown
             && entries.entries().any(may_be_of_node)
         {
-            let problem = format!("it may be the present certificate of {pod}, which does not report its certificates");
-            return Err(refusal(format!("{problem}; with --accept-unknown, that node may be cut off")));
+            let problem = format!("it may be the current certificate of {pod}, which does not report its certificates");
+            return Err(refusal(format!(
+                "{problem}; to revoke it anyway, add --accept-unknown, which may cut that node off"
+            )));
         }
         let holders = self.node_certificates().filter(|(_, one)| is_revoked(&one.leaf));
         Ok(holders.map(|(pod, one)| (pod.clone(), one.name.clone())).collect())
@@ -271,7 +278,7 @@ impl ClusterAccess {
         let unknown = |problem: &str| {
             ReportedError::new(
                 Reason::CertificateNotSeen,
-                format!("serial {serial}: {problem}; want the certificate with --file"),
+                format!("serial {serial}: {problem}; pass the certificate with --file"),
             )
         };
         match Vec::from(RevocationList::from(found)).as_slice() {
@@ -293,7 +300,7 @@ impl ClusterAccess {
                     group: None,
                 })
             }
-            _ => Err(unknown("several CAs have issued it")),
+            _ => Err(unknown("several CAs have issued a certificate with this serial number")),
         }
     }
 
@@ -683,7 +690,7 @@ mod tests {
         check(&access, "ca", true, Err("a CA of the nodes"));
         access.nodes[1].1 = Err(CoverageGap::new(Reason::AgentNotRunning, "Pending"));
         check(&access, "1", false, Ok(&[]));
-        check(&access, "af", false, Err("the present certificate of kafka-1"));
+        check(&access, "af", false, Err("the current certificate of kafka-1"));
         check(&access, "af", true, Ok(&[]));
     }
 

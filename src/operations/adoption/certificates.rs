@@ -169,8 +169,8 @@ fn copy(draft: &mut AdoptionDraft<'_>, name: &str, bundles: &NodeBundles<'_>) ->
     }
     if let Some(not_after) = bundles.iter().map(|(_, bundle)| bundle.leaf().not_after()).min() {
         draft.notes.push(format!(
-            "certificate {name} is copied to the Secret {}, where nothing renews it; before {}, update that Secret or \
-             choose another source",
+            "certificate {name} is copied to the Secret {}, where nothing renews it; before {}, update that Secret \
+             or choose a different source",
             draft.secret_name(),
             pki::timestamp(not_after)
         ));

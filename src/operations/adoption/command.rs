@@ -28,14 +28,14 @@ use crate::session::{ClusterArgs, ObjectName};
   kubectl kraftlet adopt --namespace prod events
   kubectl kraftlet adopt --namespace prod --cluster events events-controller events-broker --folder adopted
 
-The command changes nothing in the cluster. It prints the ConfigMap with the settings. On standard error it \
-lists what would change, and what it cannot carry over. It prints no password and no key. With --folder it \
-writes settings.yaml, statefulsets.yaml and, if the cluster has passwords or keys, secret.yaml. \
---cluster is the name that the cluster gets; by default that of the first StatefulSet.
+The command changes nothing in the cluster. It prints the ConfigMap with the settings. On standard error it lists \
+what would change, and what it cannot carry over. It never prints passwords or keys. With --folder it writes \
+settings.yaml, statefulsets.yaml and, if the cluster has passwords or keys, secret.yaml. --cluster sets the name of \
+the cluster; the default is the name of the first StatefulSet.
 
-Required permissions: get statefulsets, services and pods; create pods/exec; with TLS, get secrets; \
-for racks that are zones, get nodes.
-Exit codes: 0 everything is carried over; 2 a person must change something; 64 wrong usage.")]
+Required permissions: get statefulsets, services and pods; create pods/exec; with TLS, get secrets; if the racks are \
+zones, get nodes.
+Exit codes: 0 everything is carried over; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlAdoptArgs {
     /// All StatefulSets of the cluster, as NAME or statefulset/NAME
     #[arg(value_name = "STATEFULSET", required = true, value_parser = ObjectName::parse_stateful_set)]
@@ -43,10 +43,10 @@ pub(crate) struct KubectlAdoptArgs {
     /// Write the manifests to this new folder
     #[arg(long, value_name = "FOLDER")]
     folder: Option<PathBuf>,
-    /// Write the manifests also if something is not carried over, to correct them by hand
+    /// Write the manifests even if something cannot be carried over, so that you can correct them manually
     #[arg(long, requires = "folder")]
     accept_incomplete: bool,
-    /// The Kafka release that runs, if neither its class path nor the tag of its image names it
+    /// The running Kafka version, if it cannot be detected from the class path or the image tag
     #[arg(long, value_name = "RELEASE")]
     kafka_version: Option<KafkaVersion>,
 }
@@ -56,7 +56,8 @@ const FILE_MODE: u32 = 0o600;
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlAdoptArgs) -> Result<CommandOutput, CommandError> {
     if let Some(folder) = args.folder.as_ref().filter(|folder| folder.exists()) {
-        let message = format!("{} exists; want a new folder, so that no file is replaced", folder.display());
+        let message =
+            format!("{} already exists: choose a new folder, so that no file is overwritten", folder.display());
         return Err(CommandError::new(Exit::Usage, Reason::FolderInvalid, message));
     }
     let namespace = cluster.kubeconfig.chosen_namespace()?;
@@ -108,11 +109,11 @@ fn read_node(reader: &PodReader<'_>, name: &str) -> Result<RunningNode, CommandE
     let failure = |cause: &dyn Display| unreadable("pod", name, cause);
     let pod = read_object(reader, "pod", name)?.ok_or_else(|| failure(&"it does not exist"))?;
     if has_named(list(pod.get("spec"), "initContainers"), INIT_CONTAINER) {
-        return Err(failure(&"kraftlet configures its Kafka already"));
+        return Err(failure(&"kraftlet already configures Kafka in this pod"));
     }
     let container = KafkaContainer::find(&pod).map_err(|refusal| failure(&refusal))?.name;
     let process = reader.kafka_process(name, container).map_err(|error| failure(&error))?;
-    let process = process.ok_or_else(|| failure(&format_args!("no Kafka runs in its container {container}")))?;
+    let process = process.ok_or_else(|| failure(&format_args!("Kafka is not running in its container {container}")))?;
     let node = RunningNode::new(&pod, &process, &mut |path| reader.file(name, container, path));
     let mut node = node.map_err(|error| failure(&error_chain(&error)))?;
     if let Some(machine) = node.machine_without_zone() {

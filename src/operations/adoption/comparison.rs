@@ -58,7 +58,7 @@ fn new_super_users(running: &RunningNode, after: &NodeProperties) -> Option<Stri
     let listener = running.files.node.listeners.iter().find(has_subjects_as_principals)?;
     let user = added.iter().find(|user| !user.is_empty())?;
     Some(format!(
-        "{user} would become a super user, also for clients with that certificate on listener {}",
+        "{user} would become a super user, and so would clients with that certificate on listener {}",
         listener.name
     ))
 }

@@ -27,7 +27,7 @@ pub(crate) fn derive(
 ) -> Option<String> {
     let has_sasl = |one: &&AdoptedListener<'_>| one.listener.security_protocol.has_sasl();
     if listeners.iter().any(|one| has_sasl(&one)) && draft.nodes.iter().any(|node| node.has_jaas_file) {
-        let want = "want its entries as properties listener.name.<listener>.<mechanism>.sasl.jaas.config";
+        let want = "move its entries to the properties listener.name.<listener>.<mechanism>.sasl.jaas.config";
         draft.obstacles.push(format!("the JAAS file in java.security.auth.login.config is not read; {want}"));
     }
     let of_nodes: Vec<_> = listeners.iter().filter(has_sasl).filter(|one| one.is_used_by_nodes()).collect();
@@ -40,14 +40,14 @@ pub(crate) fn derive(
         let names: Vec<&str> = of_nodes.iter().map(|one| one.listener.name.as_str()).collect();
         let user = if super_users.is_some() { "super user" } else { "user" };
         draft.obstacles.push(format!(
-            "the agents need a login, and the JAAS lines have no {user} with the same PLAIN or SCRAM password on {}; \
-             add one to the running cluster",
+            "the agents need SASL credentials, but the JAAS configuration has no {user} with the same PLAIN or SCRAM \
+             password on {}; add such a user to the running cluster",
             names.join(" and ")
         ));
         return None;
     };
     draft.secret_files.insert(PASSWORD_FILE.to_owned(), Zeroizing::new(password.as_bytes().to_vec()));
-    draft.notes.push(format!("the agents log in as {username}, so that user must remain"));
+    draft.notes.push(format!("the agents log in as {username}, so do not delete that user"));
     let file = format!("{SECRET_FOLDER}/{PASSWORD_FILE}");
     Some(mapping(&[("mechanism", json!(mechanism)), ("username", json!(username)), ("passwordFile", json!(file))]))
 }

@@ -49,10 +49,16 @@ pub fn plan_adoption(running: &RunningCluster, now: SystemTime) -> Result<Adopti
         Err(findings) => draft.obstacles.extend(findings.lines().map(str::to_owned)),
     }
     if draft.nodes.iter().any(|node| node.has_tls()) {
-        draft.notes.push("Kafka gets the same certificates as PEM files that kraftlet writes and reloads".to_owned());
+        draft.notes.push(
+            "Kafka keeps its certificates, but gets them as PEM files that kraftlet writes and reloads".to_owned(),
+        );
     }
     if draft.first_value("broker.rack").is_none() {
-        draft.notes.push("the brokers have no racks; each gets the zone of its machine, if that has one".to_owned());
+        draft.notes.push(
+            "the brokers have no racks; each broker gets the zone of its machine as its rack, if the machine has a \
+             zone"
+                .to_owned(),
+        );
     }
     if !draft.secret_files.is_empty() {
         let keys = settings.properties.secret.values().flat_map(|group| group.keys());
@@ -74,8 +80,8 @@ fn kafka_version(draft: &mut AdoptionDraft<'_>) -> Result<KafkaVersion, Reported
     }
     let versions: Option<BTreeSet<KafkaVersion>> = draft.nodes.iter().map(|node| node.kafka_version).collect();
     let Some((oldest, newest)) = versions.as_ref().and_then(|all| all.first().zip(all.last())) else {
-        let message =
-            "neither the class path nor the tag of the image names a supported release of Kafka; want --kafka-version";
+        let message = "cannot detect a supported Kafka version from the class path or the image tag: specify it with \
+            --kafka-version";
         return Err(ReportedError::new(Reason::KafkaVersionUnknown, message));
     };
     if oldest.release != newest.release {

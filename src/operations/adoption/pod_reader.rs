@@ -91,16 +91,16 @@ impl PodReader<'_> {
         });
         let output = match receiver.recv_timeout(CALL_TIMEOUT) {
             Ok(Ok(output)) if output.len() as u64 > MAX_OUTPUT_BYTES => {
-                Err(io::Error::other(format!("kubectl has printed more than {MAX_OUTPUT_BYTES} bytes")))
+                Err(io::Error::other(format!("kubectl printed more than {MAX_OUTPUT_BYTES} bytes")))
             }
             Ok(output) => output,
-            Err(_) => Err(io::Error::other(format!("kubectl has not ended after {} s", CALL_TIMEOUT.as_secs()))),
+            Err(_) => Err(io::Error::other(format!("kubectl did not finish within {} s", CALL_TIMEOUT.as_secs()))),
         };
         if output.is_err() {
             kubectl.kill()?;
         }
         let status = kubectl.wait()?;
         let output = output?;
-        if status.success() { Ok(output) } else { Err(io::Error::other(format!("kubectl has ended with {status}"))) }
+        if status.success() { Ok(output) } else { Err(io::Error::other(format!("kubectl failed with {status}"))) }
     }
 }

@@ -40,9 +40,9 @@ pub(crate) fn derive<'a>(draft: &mut AdoptionDraft<'a>, version: KafkaVersion) -
             }
         }
         if let Some((one, other)) = difference {
-            draft
-                .obstacles
-                .push(format!("{key} differs between {one} and {other}; the settings have one value for a role"));
+            draft.obstacles.push(format!(
+                "{key} differs between {one} and {other}; the settings allow only one value for each role"
+            ));
         }
         let is_common = by_role.values().map(|(_, value)| value).collect::<BTreeSet<_>>().len() == 1;
         for (role, (_, value)) in by_role {

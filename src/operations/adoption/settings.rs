@@ -74,13 +74,13 @@ fn cluster_id<'a>(draft: &mut AdoptionDraft<'a>) -> &'a str {
                 Err(error) => error_chain(error),
                 Ok(meta) if *cluster_id.get_or_insert(meta.cluster_id.as_str()) != meta.cluster_id => {
                     format!(
-                        "it has cluster id {}, and other disks have {}",
+                        "it has cluster id {}, but other disks have {}",
                         meta.cluster_id,
                         cluster_id.unwrap_or_default()
                     )
                 }
                 Ok(meta) if meta.node_id != node.files.node.node_id => {
-                    format!("it has node id {}, and the properties have {}", meta.node_id, node.node_id())
+                    format!("it has node id {}, but the properties have {}", meta.node_id, node.node_id())
                 }
                 Ok(_) => continue,
             };

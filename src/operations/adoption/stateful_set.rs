@@ -64,7 +64,7 @@ pub(crate) fn adopt(
         *place = Value::Object(container);
     }
     template["metadata"]["annotations"] = Value::Object(annotations(running, settings, &cluster.name));
-    changes.push("the pods get kraftlet's annotations, and with them its containers".to_owned());
+    changes.push("the pods get kraftlet's annotations, and therefore kraftlet's containers".to_owned());
     let object = with_template(set, template, &mut changes);
     let namespace = Some(draft.running.namespace.as_str());
     let plan = plan_template(&object, namespace, cluster, &InjectionConfig::default(), Reinjection::Repair)?;
@@ -96,7 +96,10 @@ fn replace_start(
         && let Some(folder) = set.nodes.first().and_then(|node| node.kafka_folder.as_ref())
     {
         let script = format!("{folder}/bin/kafka-server-start.sh");
-        changes.push(format!("container {} starts Kafka with {script}, beside the jars of its JVM", kafka.name));
+        changes.push(format!(
+            "container {} starts Kafka with {script}, from the installation whose jars its JVM uses",
+            kafka.name
+        ));
         container.insert(
             "command".to_owned(),
             json!([script, format!("{}/server.properties", cluster.templates.run_folder)]),
@@ -149,11 +152,12 @@ fn check(draft: &mut AdoptionDraft<'_>, set: &RunningStatefulSet, kafka: &KafkaC
     let publishes = set.service.as_ref().and_then(|service| service.pointer("/spec/publishNotReadyAddresses"));
     obstacle_if(
         publishes != Some(&Value::Bool(true)),
-        "has no Service with publishNotReadyAddresses: true, and its nodes must find each other before they are ready",
+        "has no Service with publishNotReadyAddresses: true, which its nodes need to find each other before they are \
+         ready",
     );
     obstacle_if(
         object.pointer("/status/updatedReplicas") != object.pointer("/spec/replicas"),
-        "has pods of an earlier template; finish its update first",
+        "has pods from an earlier template; finish its update first",
     );
     obstacle_if(
         annotation(kafka.patch.pod, INJECTED_ANNOTATION).is_some(),

@@ -31,7 +31,7 @@ impl MountedUsers {
             );
         }
         if files.len() > MAX_USERS {
-            return Err(format!("the folder has {} files; want at most {MAX_USERS}", files.len()));
+            return Err(format!("the folder has {} files, expected at most {MAX_USERS}", files.len()));
         }
 
         let mut users = Self { passwords: BTreeMap::new(), empty_keys: BTreeSet::new() };
@@ -44,8 +44,8 @@ impl MountedUsers {
         }
         if let Some(name) = field_of_login(users.passwords.keys()) {
             return Err(format!(
-                "the Secret has the key {name}, so it seems to describe one login. Use the name of each user as a key, \
-                 with its password as the value"
+                "the Secret has the key {name}, so it seems to hold the credentials of a single user. Use the name \
+                 of each user as a key, with its password as the value"
             ));
         }
         Ok(users)
@@ -76,13 +76,13 @@ fn field_of_login<'a>(keys: impl Iterator<Item = &'a String> + Clone) -> Option<
 }
 
 fn password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
-    let password = parse_password(bytes).map_err(|_| "its key has no password in UTF-8")?;
+    let password = parse_password(bytes).map_err(|_| "its key does not contain a UTF-8 password")?;
     // A text with several lines may be a certificate, which is public.
     if let Some(part) = unintended_part(&password) {
         return Err(format!("its key has {part}"));
     }
     if is_placeholder(&password, |_| false) {
-        return Err("its key has a placeholder that nothing has replaced".to_owned());
+        return Err("its key contains a placeholder that was never replaced".to_owned());
     }
     Ok(password)
 }

@@ -35,7 +35,7 @@ fn line(subject: &str, revision: Option<Fingerprint>, snapshots: &[&Snapshot]) -
 
     let state = match (counts, obstacle) {
         (Some(counts), None) => counts,
-        (Some(counts), Some(first)) => format!("{counts}; doctor lists the others. The first: {first}"),
+        (Some(counts), Some(first)) => format!("{counts}; doctor lists the rest. The first problem: {first}"),
         (None, Some(obstacle)) => format!("pending: {obstacle}"),
         (None, None) => "pending: no broker's agent has confirmed them; a change arrives within two minutes".to_owned(),
     };

@@ -15,7 +15,8 @@ pub(super) fn describe(
     let subject = named("topic", topic);
     let text = match difference {
         TopicDifference::MorePartitions { found, declared } => format!(
-            "it has {found} partitions, and Kafka removes none. Declare {found}, or copy the records to a new topic with {declared}"
+            "it has {found} partitions, and Kafka cannot remove partitions. Declare {found}, or copy the records to \
+             a new topic with {declared} partitions"
         ),
         TopicDifference::OtherReplicas { found, declared } => {
             let confirmation =
@@ -35,7 +36,8 @@ pub(super) fn describe(
             let found = found.as_deref().unwrap_or("the brokers' default");
             let command = tool.alter_topic(topic, key, Some(declared));
             format!(
-                "{key} stays {found}, and is declared as {declared}. Correct the entry, or apply it in Kafka's container: {command}"
+                "{key} stays {found}, although it is declared as {declared}. Correct the entry, or apply it in \
+                 Kafka's container: {command}"
             )
         }
         TopicDifference::ShorterRetention { change, description } => {
@@ -47,8 +49,9 @@ pub(super) fn describe(
         }
         TopicDifference::MovedKeys(change) => {
             let problem = format!(
-                "{subject}: the change of {} waits, because the topic is compacted and has records. Most keys would move, and \
-                 keep their old values for ever. To cancel the change, declare the old number",
+                "{subject}: the change of {} is held back, because the topic is compacted and has records. Most keys \
+                 would move to another partition, and their old values would remain forever. To cancel the change, \
+                 declare the old number",
                 change.describe()
             );
             return approvals.request(&problem, change, |_| false);

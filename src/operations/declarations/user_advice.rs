@@ -14,18 +14,21 @@ const MAX_NAMES: usize = 5;
 pub(super) fn describe(user: &str, difference: &UserDifference, tool: &ConfigTool) -> String {
     let text = match difference {
         UserDifference::SetByHand => {
-            "its password was set by hand. Give its key a new password, or empty the key to delete the login".to_owned()
+            "its password was set manually. Put a new password in its key, or empty the key to delete the credentials"
+                .to_owned()
         }
         UserDifference::DeletedByHand(mechanism) => {
-            format!("its login with {mechanism} was deleted by hand. Remove its key, or give the key a new password")
+            format!(
+                "its {mechanism} credentials were deleted manually. Remove its key, or put a new password in the key"
+            )
         }
         UserDifference::OfNodes => {
-            "nodes or agents may log in with it, so it is never changed. Remove its key".to_owned()
+            "nodes or agents may log in as this user, so it is never changed. Remove its key".to_owned()
         }
-        UserDifference::NoPassword(cause) => format!("{cause}, so its login is not changed. Correct the Secret"),
+        UserDifference::NoPassword(cause) => format!("{cause}, so its credentials are not changed. Correct the Secret"),
         UserDifference::KeyRemoved(record) => format!(
-            "its key was removed, but it can still log in, because its password was set by hand. To delete the login, \
-             add the key with an empty value. To keep the login, run in Kafka's container: {}",
+            "its key was removed, but the user can still log in, because its password was set manually. To delete \
+             the credentials, add the key with an empty value. To keep them, run in Kafka's container: {}",
             tool.delete_login(record)
         ),
     };
@@ -34,8 +37,9 @@ pub(super) fn describe(user: &str, difference: &UserDifference, tool: &ConfigToo
 
 pub(super) fn describe_held_back(HeldDeletions { users, confirmation }: &HeldDeletions) -> String {
     format!(
-        "scramUsersFolder: the deletion of {} is held back, because the Secret has lost most of its users at once. If \
-         that is a mistake, restore the Secret. To delete these logins, add the key {confirmation} with an empty value",
+        "scramUsersFolder: the deletion of {} is held back, because the Secret has lost most of its users at once. \
+         If that is a mistake, restore the Secret. To delete these users, add the key {confirmation} with an empty \
+         value",
         list(users)
     )
 }
@@ -47,8 +51,8 @@ pub(super) fn describe_abandoned(logins: &ScramLogins, tool: &ConfigTool) -> Opt
     let users = BTreeSet::from_iter(recorded.filter(|login| logins.contains_key(login)).map(|(user, _)| user));
     (!users.is_empty()).then(|| {
         format!(
-            "scramUsersFolder was removed from the settings, but {} can still log in. To delete the logins, restore the \
-             setting and empty their keys. To keep them, run in Kafka's container: {}",
+            "scramUsersFolder was removed from the settings, but {} can still log in. To delete these users, restore \
+             the setting and empty their keys. To keep them, run in Kafka's container: {}",
             list(&users),
             tool.delete_login(key)
         )
@@ -60,8 +64,8 @@ pub(super) fn describe_lost(lost: &ScramLogins) -> Option<String> {
     let users = BTreeSet::from_iter(lost.keys().map(|(user, _)| user.clone()).filter(|user| !user.starts_with(PREFIX)));
     (!users.is_empty()).then(|| {
         format!(
-            "Kafka on this node has lost the SCRAM logins of {} (KAFKA-20774). The agents restore the Secret's logins \
-             within three minutes. Set each other password again, and delete none of these logins before that: \
+            "Kafka on this node has lost the SCRAM credentials of {} (KAFKA-20774). The agents restore the Secret's \
+             users within three minutes. Set all other passwords again, and do not delete these users until then: \
              docs/reference/declarations.md#lost-logins",
             list(&users)
         )

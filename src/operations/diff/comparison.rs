@@ -81,18 +81,22 @@ fn unknown(diff: &ClusterDiff, Versions { before, after, .. }: Versions<'_>) -> 
     let notes = [
         (
             diff.topics.iter().any(|topic| topic.change == TopicAction::Created),
-            "Whether a newly declared topic exists already. If it does, a shorter retention or `compact` waits for an approval",
+            "Whether a newly declared topic already exists. If it does, a shorter retention or `compact` needs an \
+             approval",
         ),
         (
             has_unseen_values && !(diff.properties.is_empty() && diff.topics.is_empty() && diff.pools.is_empty()),
             "The properties in files, in `envFrom` and in `valueFrom`, which take precedence over the settings",
         ),
-        (has_approved && has_former_approval, "Whether an earlier approval was used already. It works only once"),
-        (!diff.locked_out.is_empty(), "Whether these principals have further ACLs that were made by hand"),
+        (
+            has_approved && has_former_approval,
+            "Whether an earlier approval has already been used. An approval works only once",
+        ),
+        (!diff.locked_out.is_empty(), "Whether these principals have other ACLs that were created manually"),
         (
             diff.pools.iter().any(|pool| pool.replicas_after < pool.replicas_before)
                 && before.cluster.nodes(None) != after.cluster.nodes(None),
-            "How long the drain takes. The webhook refuses to remove a pod until its drain has ended",
+            "How long the drain takes. The webhook refuses to remove a pod until its drain has finished",
         ),
     ];
 
@@ -103,6 +107,6 @@ fn unknown(diff: &ClusterDiff, Versions { before, after, .. }: Versions<'_>) -> 
     let keys = BTreeSet::from_iter(before.others.keys().chain(after.others.keys()).map(String::as_str));
     let changed = Vec::from_iter(keys.into_iter().filter(|key| content(before, key) != content(after, key)));
     let objects = (!changed.is_empty())
-        .then(|| format!("What the changes of these objects do to clients: {}", changed.join(", ")));
+        .then(|| format!("How the changes to these objects affect clients: {}", changed.join(", ")));
     notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).chain(objects).collect()
 }

@@ -70,7 +70,7 @@ fn permissions(PermissionDiff { principal, gains, loses }: &PermissionDiff) -> S
 }
 
 fn property(PropertyDiff { value, live, pools }: &PropertyDiff) -> String {
-    let way = if *live { "applied without a restart" } else { "applied by a restart" };
+    let way = if *live { "applied without a restart" } else { "applied at the next restart" };
     format!("{} in {}: {way}", step(value), Vec::from_iter(pools.iter().map(code)).join(", "))
 }
 
@@ -81,7 +81,7 @@ fn pool(PoolDiff { name, replicas_before, replicas_after, restart }: &PoolDiff) 
     let restart = match restart {
         Restart::None => None,
         Restart::Automatic => Some("restarts, one pod at a time".to_owned()),
-        Restart::Manual => Some("needs a restart by `kubectl kraftlet restart`".to_owned()),
+        Restart::Manual => Some("needs a restart with `kubectl kraftlet restart`".to_owned()),
     };
     format!("{} {}", code(name), Vec::from_iter(size.into_iter().chain(restart)).join(", and "))
 }

@@ -89,7 +89,7 @@ impl FromStr for DiskSize {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bytes = quantity_bytes(text).filter(|bytes| *bytes >= MIN_BYTES).ok_or("want a size such as 200Gi")?;
+        let bytes = quantity_bytes(text).filter(|bytes| *bytes >= MIN_BYTES).ok_or("expected a size such as 200Gi")?;
         Ok(Self { text: text.to_owned(), bytes })
     }
 }

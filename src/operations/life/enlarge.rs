@@ -26,21 +26,21 @@ use crate::workloads::StatefulSet;
   kubectl kraftlet enlarge events --namespace prod --size 200Gi
   kubectl kraftlet enlarge events --namespace prod --size 2Ti --pool events-broker
 
-The StorageClass needs allowVolumeExpansion, and disks cannot shrink again. The command restarts no pod. It replaces \
-each StatefulSet by one with the new size, and waits until the claims report it. Afterwards, set the same size in your \
-values or manifests. After an interruption, run it again.
+The StorageClass needs allowVolumeExpansion, and disks cannot shrink again. The command does not restart any pod. It \
+recreates each StatefulSet with the new size, and waits until the PVCs report that size. Afterwards, set the same \
+size in your values or manifests. If the command is interrupted, run it again.
 
 Required permissions: list pods; get configmaps; list and patch persistentvolumeclaims; get, list, create, patch and \
 delete statefulsets; get, create and delete secrets.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlEnlargeArgs {
     #[command(flatten)]
     cluster: NamedClusterArgs,
     /// The new size of each disk
     #[arg(long)]
     size: DiskSize,
-    /// Only this pool, by its StatefulSet or its name in the chart; may be repeated. In a terminal, a cluster with dedicated
-    /// controllers needs it
+    /// Expand only this pool, given by its StatefulSet or its name in the chart; may be repeated. In a terminal, it is
+    /// required for a cluster with dedicated controllers
     #[arg(long, value_parser = ObjectName::parse_stateful_set)]
     pool: Vec<String>,
     /// The name of the volumeClaimTemplate; needed if a pool has several
@@ -73,7 +73,7 @@ pub(crate) fn enlarge(global: &ClusterArgs, args: &KubectlEnlargeArgs) -> Result
         }
         let enlargement = Enlargement { cluster, size: &args.size, pools: select_pools(cluster, args).await? };
         enlargement.check_sizes(args.pool.is_empty()).await?;
-        cluster.progress.retry_until("changing the claims", async || enlargement.request_sizes().await).await?;
+        cluster.progress.retry_until("changing the PVCs", async || enlargement.request_sizes().await).await?;
         notes.push("run the same command again: until then, a StatefulSet may be missing".to_owned());
         for pool in &enlargement.pools {
             enlargement.replace_template(pool).await?;
@@ -97,8 +97,9 @@ async fn select_pools(cluster: &NamedCluster, args: &KubectlEnlargeArgs) -> Resu
     let mut wanted = Vec::new();
     for pool in &args.pool {
         let found = [pool.clone(), format!("{}-{pool}", cluster.name)].into_iter().find(|name| names.contains(name));
-        wanted
-            .push(found.ok_or_else(|| misuse(&format!("there is no pool {pool}; want one of {}", names.join(", "))))?);
+        wanted.push(
+            found.ok_or_else(|| misuse(&format!("there is no pool {pool}, expected one of {}", names.join(", "))))?,
+        );
     }
     let mut pools = Vec::new();
     for set in sets.into_iter().filter(|set| wanted.is_empty() || wanted.contains(&set.metadata.name)) {
@@ -130,7 +131,7 @@ fn select_template<'a>(set: &'a Value, wanted: Option<&str>) -> Result<&'a Value
         [only] if wanted.is_none() => Ok(only),
         _ => templates.iter().find(|template| Some(object_name(template)) == wanted).ok_or_else(|| {
             let names = Vec::from_iter(templates.iter().map(object_name)).join(", ");
-            misuse(&format!("StatefulSet {name} has the volumeClaimTemplates {names}; want one of them with --claim"))
+            misuse(&format!("StatefulSet {name} has the volumeClaimTemplates {names}: select one with --claim"))
         }),
     }
 }
@@ -147,10 +148,7 @@ impl Enlargement<'_> {
                 && let Some((_, claim)) = claims.iter().find(|(_, claim)| size.is_below(claim_capacity(claim)))
             {
                 let name = object_name(claim);
-                return Err(misuse(&format!(
-                    "claim {name} has {}, and cannot shrink to {size}",
-                    claim_capacity(claim)
-                )));
+                return Err(misuse(&format!("PVC {name} has {}, and cannot shrink to {size}", claim_capacity(claim))));
             }
             if !size.equals(before) {
                 former.insert(before);
@@ -163,7 +161,7 @@ impl Enlargement<'_> {
                 .map(|pool| format!("{} {}", pool.set.metadata.name, requested_storage(&pool.template)));
             let sizes = Vec::from_iter(sizes).join(", ");
             return Err(misuse(&format!(
-                "the pools have different sizes ({sizes}); want --pool for each one to enlarge"
+                "the pools have different sizes ({sizes}): select each pool to expand with --pool"
             )));
         }
         if has_all_pools { self.check_controllers() } else { Ok(()) }
@@ -180,7 +178,7 @@ impl Enlargement<'_> {
             format!("without --pool, the controllers of {name} get {} too, and disks cannot shrink", self.size);
         if stdin().is_terminal() && stdout().is_terminal() {
             let names = Vec::from_iter(self.pools.iter().map(|pool| pool.set.metadata.name.as_str())).join(", ");
-            return Err(misuse(&format!("{effect}; want --pool for each one to enlarge: {names}")));
+            return Err(misuse(&format!("{effect}; select each pool to expand with --pool: {names}")));
         }
         self.cluster.progress.print(&Severity::Warning.label(effect));
         Ok(())
@@ -194,14 +192,14 @@ impl Enlargement<'_> {
             let growth = self.size.growth_of(&claim);
             if let ClaimGrowth::Infeasible(error) = &growth {
                 // The driver usually responds after the template has got this size.
-                let advice = "run the command again with a smaller size, or with the former one, because new claims may \
-                              request this size too; if the volumes cannot grow, then add a pool with larger disks, and \
-                              remove this one (docs/scaling.md)";
+                let advice = "run the command again with a smaller size, or with the previous size, because new PVCs \
+                    may request the failed size too; if the volumes cannot be expanded, add a pool with larger \
+                    disks, and remove this one (docs/scaling.md)";
                 return Err(self.refusal(name, error.as_str(), advice));
             }
             if let ClaimGrowth::FileSystemInfeasible(error) = &growth {
-                let advice = "the volume has grown, but its file system cannot; repair that with the tools of the storage, or add a \
-                              pool with larger disks, and remove this one (docs/scaling.md)";
+                let advice = "the volume has grown, but its file system cannot be expanded; repair it with your \
+                    storage system's tools, or add a pool with larger disks, and remove this one (docs/scaling.md)";
                 return Err(self.refusal(name, error.as_str(), advice));
             }
             if growth != ClaimGrowth::NotRequested {
@@ -215,13 +213,13 @@ impl Enlargement<'_> {
                 }
                 patched => patched?,
             }
-            self.cluster.progress.print(&format!("claim {name} requests {}", self.size));
+            self.cluster.progress.print(&format!("PVC {name} requests {}", self.size));
         }
         Ok(())
     }
 
     fn refusal(&self, claim: &str, cause: &str, advice: &str) -> StepError {
-        let message = format!("claim {claim} cannot get {}: {cause}", self.size);
+        let message = format!("PVC {claim} cannot be expanded to {}: {cause}", self.size);
         let error = CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message);
         StepError::Failed(error.with_advice(advice))
     }
@@ -232,14 +230,16 @@ impl Enlargement<'_> {
         for _ in 0..MAX_RECREATIONS {
             let mut manifest = cluster.api.get(&pool.path).await.map_err(|error| cluster.failure(&error))?;
             if !size.write_to(&mut manifest, object_name(&pool.template)) {
-                cluster.progress.print(&format!("StatefulSet {name} gives {size} to new pods"));
+                cluster.progress.print(&format!("StatefulSet {name} requests {size} for new pods"));
                 return Ok(());
             }
             let recreation = Recreation::new(cluster, manifest)?;
             recreation.begin().await.map_err(|error| cluster.failure(&error))?;
             recreation.complete().await?;
         }
-        let message = format!("another program keeps writing StatefulSet {name}; set the size to {size} there first");
+        let message = format!(
+            "another program keeps overwriting StatefulSet {name}; set the size to {size} in that program first"
+        );
         Err(CommandError::new(Exit::ActionRequired, Reason::DisksNotEnlarged, message))
     }
 
@@ -251,11 +251,11 @@ impl Enlargement<'_> {
         let mut lines = Vec::new();
         for (pod, claim) in self.claims().await? {
             let name = object_name(&claim);
-            let state = format!("claim {name} has {}", claim_capacity(&claim));
+            let state = format!("PVC {name} has {}", claim_capacity(&claim));
             lines.push(match self.size.growth_of(&claim) {
                 ClaimGrowth::Complete => state,
                 ClaimGrowth::Unbound => {
-                    format!("claim {name} has no volume, and is unchanged; repeat this when it has one")
+                    format!("PVC {name} has no volume, and is unchanged; run this command again when it is bound")
                 }
                 ClaimGrowth::AwaitsFileSystem if pods.iter().all(|found| found.name() != pod) => {
                     format!("{state}; its file system grows when {pod} starts")
@@ -273,7 +273,7 @@ impl Enlargement<'_> {
                     return Err(format!("{state}: {error}").into());
                 }
                 ClaimGrowth::AwaitsVolume(None) | ClaimGrowth::NotRequested => {
-                    return Err(format!("{state}, and its driver has not enlarged the volume yet").into());
+                    return Err(format!("{state}, and its driver has not expanded the volume yet").into());
                 }
             });
         }

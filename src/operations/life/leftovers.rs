@@ -111,7 +111,7 @@ impl Leftovers {
         for KeyedObject { metadata, .. } in cluster.list(ApiResource::CLAIMS).await? {
             if claim_owners::is_of_cluster(&metadata, &cluster.name) {
                 let path = ApiResource::CLAIMS.named(cluster.api.namespace(), &metadata.name)?;
-                self.claims.push(Leftover::object("claim", path, metadata, "its data"));
+                self.claims.push(Leftover::object("PVC", path, metadata, "its data"));
             } else if metadata.name.contains(&cluster.name) && !metadata.labels.contains_key(CLUSTER_ANNOTATION) {
                 self.doubtful_claims.push(metadata.name);
             }
@@ -125,7 +125,7 @@ impl Leftovers {
             if metadata.name.starts_with(&format!("{name}-client-")) {
                 self.others.push(Leftover::object("Secret", path, metadata, "a client's certificate"));
             } else if metadata.name == recreation::secret_name(name) {
-                self.others.push(Leftover::object("Secret", path, metadata, "an interrupted enlargement"));
+                self.others.push(Leftover::object("Secret", path, metadata, "an interrupted volume expansion"));
             }
         }
         Ok(())
@@ -162,7 +162,12 @@ impl Leftovers {
         let owner = CaOwner::Cluster { namespace: api.namespace().to_owned(), cluster: name.clone() };
         for metadata in labelled_secrets(api, namespace, &former_ca_selector(&owner)).await? {
             let path = ApiResource::SECRETS.named(namespace, &metadata.name)?;
-            self.others.push(Leftover::object("Secret", path, metadata, "an earlier CA of this name, with its key"));
+            self.others.push(Leftover::object(
+                "Secret",
+                path,
+                metadata,
+                "an earlier CA for this cluster name, with its key",
+            ));
         }
         // The copy comes last, because the signer creates it again while the user's Secret exists.
         for name in [owner.to_string(), owner.copy_name()] {

@@ -20,7 +20,7 @@ use crate::workloads::{ClusterPod, StatefulSet};
 
 #[derive(Debug, Args)]
 pub(crate) struct NamedClusterArgs {
-    /// The name of the cluster; with the chart usually that of the release
+    /// The name of the cluster; with the chart, this is usually the release name
     #[arg(value_name = "CLUSTER", value_parser = parse_name)]
     name: String,
     /// How long to wait for each step
@@ -46,7 +46,7 @@ impl NamedClusterArgs {
     ) -> Result<CommandOutput, CommandError> {
         let name = self.name.clone();
         if let Some(other) = global.cluster.as_ref().filter(|other| **other != name) {
-            let message = format!("the command names the clusters {name} and {other}; want it without --cluster");
+            let message = format!("the command names two clusters, {name} and {other}: remove --cluster");
             return Err(CommandError::new(Exit::Usage, Reason::ClusterNotFound, message));
         }
         with_api(global, CommandAccess::Change, async |api| {
@@ -91,7 +91,7 @@ impl NamedCluster {
             let names = Vec::from_iter(pods.iter().map(ClusterPod::name));
             if names.is_empty() { Ok(()) } else { Err(names.join(", ").into()) }
         };
-        self.progress.retry_until("waiting for pods to end", have_ended).await
+        self.progress.retry_until("waiting for pods to terminate", have_ended).await
     }
 
     async fn check_still_stopped(&self, name: &str) -> Result<(), StepError> {
@@ -123,5 +123,5 @@ impl NamedCluster {
 }
 
 fn parse_name(text: &str) -> Result<String, &'static str> {
-    if is_dns_name(text) { Ok(text.to_owned()) } else { Err("want the name of a cluster") }
+    if is_dns_name(text) { Ok(text.to_owned()) } else { Err("expected the name of a cluster") }
 }

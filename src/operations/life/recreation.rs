@@ -85,7 +85,7 @@ impl<'a> Recreation<'a> {
             None => self.create(api).await?,
         };
         if present.pointer("/metadata/deletionTimestamp").is_some() {
-            return Err("the garbage collector of Kubernetes releases its pods, which keep running".to_owned().into());
+            return Err("the Kubernetes garbage collector is orphaning its pods, which keep running".to_owned().into());
         }
         if annotation(&present, REPLACES_ANNOTATION).is_some() {
             // The creation has made this command the owner of all fields, with which Helm's next change would conflict.

@@ -28,20 +28,21 @@ use crate::workloads::StatefulSet;
   kubectl kraftlet remove events --namespace prod             # only lists what remains
   kubectl kraftlet remove events --namespace prod --confirm
 
-This cannot be undone. The command refuses while the cluster runs or is only stopped. It also works after the namespace \
-was deleted. After an interruption, run it again. With the last cluster of a namespace, it also removes the label \
-kraftlet.dev/guard-evictions=true, or prints the command for that.
+This cannot be undone. The command refuses to remove a cluster that is running or only stopped. It also works after \
+the namespace was deleted. If it is interrupted, run it again. When it removes the last cluster of a namespace, it \
+also removes the label kraftlet.dev/guard-evictions=true, or prints the command to do so.
 
-Required permissions: list pods, statefulsets and persistentvolumeclaims; get and list configmaps and secrets, the latter \
-also in the namespace of the CAs; with --confirm also patch configmaps and secrets, and delete what is listed.
-Exit codes: 0 listed, or removed; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Required permissions: list pods, statefulsets and persistentvolumeclaims; get and list configmaps and secrets, \
+including the secrets in the namespace of the CAs; with --confirm also patch configmaps and secrets, and delete what \
+is listed.
+Exit codes: 0 listed, or removed; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlRemoveArgs {
     #[command(flatten)]
     cluster: NamedClusterArgs,
     /// Delete what is listed
     #[arg(long)]
     confirm: bool,
-    /// The namespace of the CAs; by default the one that the signer has published, or else kraftlet-ca
+    /// The namespace of the CAs; the default is the namespace that the signer has published, or else kraftlet-ca
     #[arg(long, value_name = "NAMESPACE")]
     ca_namespace: Option<String>,
 }
@@ -64,14 +65,14 @@ pub(crate) fn remove(global: &ClusterArgs, args: &KubectlRemoveArgs) -> Result<C
         let command = format!("{}{} --confirm", cluster.command("remove"), ca.flag());
         if found.all().next().is_none() {
             progress.print(&format!(
-                "Found nothing to delete of a cluster {name} in namespace {}.",
+                "Found nothing to delete for cluster {name} in namespace {}.",
                 cluster.api.namespace()
             ));
         } else if args.confirm {
             notes.push(format!("to continue: {command}"));
             cluster.wait_for_end_of_pods(&[]).await?;
             progress.retry_until("waiting for the deletion", async || delete_all(cluster, &ca).await).await?;
-            let exception = if found.doubtful_claims.is_empty() { "" } else { ", except for the claims that are kept" };
+            let exception = if found.doubtful_claims.is_empty() { "" } else { ", except for the PVCs that are kept" };
             progress.print(&format!("Cluster {name} is removed{exception}."));
         } else {
             progress
@@ -81,7 +82,7 @@ pub(crate) fn remove(global: &ClusterArgs, args: &KubectlRemoveArgs) -> Result<C
             && let Err(error) = remove_guard(cluster).await
         {
             progress.print(&format!(
-                "The label {GUARD_LABEL} is not removed: {}\nUnless the namespace has another cluster, run:\n  \
+                "The label {GUARD_LABEL} was not removed: {}\nUnless the namespace has another cluster, run:\n  \
                  kubectl label namespace {} {GUARD_LABEL}-{}",
                 error_chain(&error),
                 cluster.api.namespace(),
@@ -116,15 +117,15 @@ fn print_list(cluster: &NamedCluster, found: &Leftovers) {
     }
     if !found.doubtful_claims.is_empty() {
         progress.print(&format!(
-            "Kept, because their labels are not those of {name}: {}",
+            "Kept, because their labels do not match cluster {name}: {}",
             found.doubtful_claims.join(", ")
         ));
     }
     if !found.doubtful_claims.is_empty() || (found.claims.is_empty() && !rows.is_empty()) {
-        progress.print(&format!("To include a claim: kubectl label pvc CLAIM {CLUSTER_ANNOTATION}={name}{flags}"));
+        progress.print(&format!("To include a PVC: kubectl label pvc CLAIM {CLUSTER_ANNOTATION}={name}{flags}"));
     }
     if !found.claims.is_empty() {
-        progress.print("A volume with the reclaim policy Retain keeps its data after its claim.");
+        progress.print("A volume with the reclaim policy Retain keeps its data after its PVC is deleted.");
     }
     if !found.unchecked.is_empty() {
         progress.print(&format!("Not checked, for lack of permission: {}", found.unchecked.join(", ")));
@@ -176,7 +177,7 @@ async fn find_unused(cluster: &NamedCluster, ca: &CaLocation) -> Result<Leftover
     let pods: Vec<Value> = cluster.list(ApiResource::PODS).await?;
     for claim in &found.claims {
         if let Some(user) = claim_owners::user_of(&claim.name, &sets, &pods) {
-            return Err(refusal(format!("{user} uses the claim {}; delete it first", claim.name)));
+            return Err(refusal(format!("{user} uses the PVC {}; delete it first", claim.name)));
         }
     }
     found.doubtful_claims.retain(|claim| claim_owners::user_of(claim, &sets, &pods).is_none());

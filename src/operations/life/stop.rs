@@ -19,12 +19,13 @@ use crate::workloads::{ClaimRetention, StatefulSet};
 #[command(after_help = "Example:
   kubectl kraftlet stop events --namespace prod --confirm
 
-Each StatefulSet gets 0 replicas, and an annotation with those that it had. A tool that applies the manifests again \
-starts the cluster; so with the chart, set its value stopped instead. After an interruption, run the command again.
+Each StatefulSet is scaled to 0 replicas, and an annotation records its previous replica count. A tool that applies \
+the manifests again will start the cluster, so if you use the chart, set its value stopped instead. If the command \
+is interrupted, run it again.
 
 Required permissions: list and delete pods; get configmaps; get, list and patch statefulsets.
-Exit codes: 0 planned, or all pods have ended; 1 may succeed if tried again; 2 a person must change something; \
-64 wrong usage.")]
+Exit codes: 0 planned, or all pods have terminated; 1 may succeed if tried again; 2 manual action is required; 64 \
+wrong usage.")]
 pub(crate) struct KubectlStopArgs {
     #[command(flatten)]
     cluster: NamedClusterArgs,
@@ -37,10 +38,11 @@ pub(crate) struct KubectlStopArgs {
 #[command(after_help = "Example:
   kubectl kraftlet start events --namespace prod
 
-Each StatefulSet gets the replicas that it had before the stop, including those that an autoscaler had added.
+Each StatefulSet is scaled back to its replica count from before the stop, including any replicas that an autoscaler \
+had added.
 
 Required permissions: list pods; get configmaps; get, list and patch statefulsets.
-Exit codes: 0 all pods are ready; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 all pods are ready; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlStartArgs {
     #[command(flatten)]
     cluster: NamedClusterArgs,
@@ -155,8 +157,8 @@ fn pool_of<'a>(set: &StatefulSet, settings: Option<&'a StoredSettings>) -> Resul
     let pools = settings.map(|settings| &settings.cluster.pools);
     pools.into_iter().flatten().find(|pool| pool.stateful_set == *name).ok_or_else(|| {
         let message = format!(
-            "ConfigMap {config_map} has no valid settings with the pool {name}; restore them, or complete the removal of \
-             that StatefulSet"
+            "ConfigMap {config_map} has no valid settings with the pool {name}; restore the settings, or complete \
+             the removal of that StatefulSet"
         );
         CommandError::new(Exit::ActionRequired, Reason::SettingsMissing, message)
     })

@@ -126,7 +126,7 @@ impl DrainPlanner {
         } else if let Some(obstacle) = self.obstacle(partition, &replicas) {
             self.skip(format!("{} {obstacle}", name()));
         } else if self.targets(&replicas).next().is_none() || self.count_running() < count {
-            self.skip(format!("the brokers that may get {} are down", name()));
+            self.skip(format!("the brokers that could receive {} are down", name()));
         } else if self.movable.len() < MAX_MOVES {
             self.movable.push(ReplicaAssignment { topic: topic.to_owned(), partition: partition.index, replicas });
         }
@@ -148,7 +148,7 @@ impl DrainPlanner {
         }
         if let Some(obstacle) = obstacle {
             let name = named("a partition", format_args!("{topic}-{}", partition.index));
-            self.skip(format!("the move of {name} cannot end, because it {obstacle}"));
+            self.skip(format!("the move of {name} cannot finish, because it {obstacle}"));
         }
     }
 
@@ -378,10 +378,10 @@ mod tests {
     fn partition_waits_for_brokers_that_are_down() {
         for (brokers, replicas, want) in [
             ("1 2x 3 4", &[4, 2][..], "a partition (orders-0) has a replica on broker 2, which is down"),
-            ("1 2x 3 4", &[4, 1, 3], "the brokers that may get a partition (orders-0) are down"),
-            ("1 2x 3 4 5", &[4, 5, 1], "the brokers that may get a partition (orders-0) are down"),
+            ("1 2x 3 4", &[4, 1, 3], "the brokers that could receive a partition (orders-0) are down"),
+            ("1 2x 3 4 5", &[4, 5, 1], "the brokers that could receive a partition (orders-0) are down"),
             // Broker 3 would put both replicas in rack a.
-            ("1a 2x 3a 4b", &[4, 1], "the brokers that may get a partition (orders-0) are down"),
+            ("1a 2x 3a 4b", &[4, 1], "the brokers that could receive a partition (orders-0) are down"),
         ] {
             let plan = plan(brokers, &[1, 2, 3], &[replicas], None);
             assert_eq!((moved(&plan), plan.remaining, plan.blocked.as_deref()), (vec![], 1, Some(want)));
@@ -391,7 +391,7 @@ mod tests {
     #[test]
     fn moves_that_cannot_finish_are_skipped_and_named() {
         let lags = "has a replica on broker 1 that is not in sync";
-        let cannot_end = |cause| Some(format!("the move of a partition (orders-0) cannot end, because it {cause}"));
+        let cannot_end = |cause| Some(format!("the move of a partition (orders-0) cannot finish, because it {cause}"));
         for (target, isr, cause, count) in [
             (None, &[4, 1][..], None, 103),
             (None, &[1], None, 103),
@@ -422,7 +422,8 @@ mod tests {
 
     #[test]
     fn no_target_runs_out_of_space() {
-        let full = "no broker that may get a partition (orders-0) reports space for its 10 MiB; 10 % of each disk must stay free";
+        let full = "no broker that could receive a partition (orders-0) reports enough space for its 10 MiB; 10 % of \
+            each disk must stay free";
         let moving = OngoingReassignment { replicas: nodes(&[1, 4]), adding: nodes(&[1]), removing: nodes(&[4]) };
         for (mib, ongoing, want, blocked) in [
             ([0, 15, 99], None, vec![1, 2, 2, 2], None),

@@ -46,7 +46,7 @@ impl DiskSpace {
         let reserve = format!("{RESERVE_PERCENT} % of each disk must stay free");
         let (mib, cause) = (self.size_of(topic, partition) >> 20, self.failure.as_ref().unwrap_or(&reserve));
         let name = named("a partition", format_args!("{topic}-{partition}"));
-        format!("no broker that may get {name} reports space for its {mib} MiB; {cause}")
+        format!("no broker that could receive {name} reports enough space for its {mib} MiB; {cause}")
     }
 
     /// For a move that is planned or in progress.

@@ -29,8 +29,8 @@ pub(crate) fn check_unfinished_changes(pod: &str, snapshot: &Snapshot) -> Vec<Do
         findings.push(found.with_next(NextCommand::Upgrade));
     }
     if *quorum_migration {
-        let cause = "the quorum is dynamic, but the settings have a static one; they need quorum: {type: dynamic} and \
-                     formed: true";
+        let cause = "the quorum is dynamic, but the settings describe a static quorum; set quorum: {type: dynamic} \
+            and formed: true";
         findings.push(quorum.warning(Reason::QuorumMigrationUnfinished, cause));
     }
     if *rebalance {
@@ -43,7 +43,7 @@ pub(crate) fn check_unfinished_changes(pod: &str, snapshot: &Snapshot) -> Vec<Do
 
 fn removal(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {
     let blockers = &snapshot.stop.as_ref().filter(|_| snapshot.is_being_removed())?.removal_blockers;
-    let next = if blockers.is_empty() { "scale its StatefulSet down" } else { "its pod must continue to run" };
+    let next = if blockers.is_empty() { "scale its StatefulSet down" } else { "keep its pod running" };
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "node")
         .warning(Reason::NodeRemovalUnfinished, format!("the node is being removed from the cluster; {next}"));
     Some(found.with_evidence_lines(blockers.iter().map(|one| &one.message)).with_next(NextCommand::Status))

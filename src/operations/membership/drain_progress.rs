@@ -15,7 +15,7 @@ impl DrainProgress {
     pub(super) fn describe(&mut self, replicas: u64, bytes: Option<u64>, now: Instant) -> String {
         let replicas = pluralize(replicas as usize, "replica");
         let Some(bytes) = bytes else { return format!("{replicas} left to move") };
-        let time = self.time_left(bytes, now).map(|time| format!(", for about {} min", time.as_secs() / 60 + 1));
+        let time = self.time_left(bytes, now).map(|time| format!(", about {} min remaining", time.as_secs() / 60 + 1));
         format!("{replicas} with {} MiB left to move{}", bytes.div_ceil(1 << 20), time.unwrap_or_default())
     }
 
@@ -39,8 +39,8 @@ mod tests {
             (0, None, "7 replicas left to move"),
             (0, Some(900), "7 replicas with 900 MiB left to move"),
             (1, Some(1000), "7 replicas with 1000 MiB left to move"),
-            (2, Some(800), "7 replicas with 800 MiB left to move, for about 9 min"),
-            (9, Some(1), "7 replicas with 1 MiB left to move, for about 1 min"),
+            (2, Some(800), "7 replicas with 800 MiB left to move, about 9 min remaining"),
+            (9, Some(1), "7 replicas with 1 MiB left to move, about 1 min remaining"),
         ] {
             let now = start + Duration::from_secs(60 * minute);
             assert_eq!(progress.describe(7, mib.map(|mib: u64| mib << 20), now), want);

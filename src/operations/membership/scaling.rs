@@ -24,7 +24,8 @@ pub(crate) fn plan(
 ) -> Result<ScalePlan, ReportedError> {
     let is_selected = |pool: &Pool| stateful_set.map_or(cluster.pools.len() == 1, |name| pool.stateful_set == name);
     let Some((index, pool)) = cluster.pools.iter().enumerate().find(|(_, pool)| is_selected(pool)) else {
-        let message = format!("the settings have pools for {}; want one of these StatefulSets", cluster.pool_names());
+        let message =
+            format!("the settings have pools for {}: specify one of these StatefulSets", cluster.pool_names());
         return Err(ReportedError::new(Reason::StatefulSetUnknown, message));
     };
     if pool.limits.contains(&replicas) {
@@ -51,11 +52,11 @@ fn check_agents_can_follow(cluster: &Cluster, pool: &Pool, replicas: u32) -> Res
         "the quorum is static, so its voters change only when all controllers restart. First make it dynamic with \
          kubectl kraftlet upgrade --dynamic-quorum (docs/how-to/without-helm.md)"
     } else if has_voters && cluster.is_formed() != Ok(true) {
-        "the cluster is not marked as formed, so new controllers could form a second quorum; want formed: true"
+        "the cluster is not marked as formed, so new controllers could form a second quorum: set formed: true"
     } else if has_voters && cluster.membership.controllers == MembershipMode::Manual {
-        "the settings have membership.controllers: manual, so no agent would change the voters; want auto"
+        "the settings have membership.controllers: manual, so no agent would change the voters: set it to auto"
     } else if is_smaller && pool.roles.is_broker() && cluster.membership.brokers == MembershipMode::Manual {
-        "the settings have membership.brokers: manual, so no agent would move the replicas; want auto"
+        "the settings have membership.brokers: manual, so no agent would move the replicas: set it to auto"
     } else {
         return Ok(());
     };
@@ -81,7 +82,7 @@ pub fn check_member(snapshot: &Snapshot) -> Result<(), String> {
         return Err(outdated.message);
     }
     if snapshot.stop.is_none() || snapshot.is_being_removed() {
-        return Err("its agent does not count it as a member yet; a change needs up to two minutes".to_owned());
+        return Err("its agent does not count it as a member yet; a change takes up to two minutes".to_owned());
     }
     match &snapshot.controller {
         _ if !snapshot.node.roles.is_controller() => Ok(()),

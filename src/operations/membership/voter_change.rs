@@ -87,7 +87,7 @@ impl VoterPlanner {
             return VoterPlan::Complete;
         }
         let Some(leader) = info.voters.iter().find(|row| Some(row.replica_id) == info.leader_id) else {
-            return VoterPlan::Waiting("the leader was removed from the voters, and resigns".to_owned());
+            return VoterPlan::Waiting("the leader was removed from the voters, and is resigning".to_owned());
         };
         let mut replicas = ObservedReplicas::new(info, leader);
         let is_settled = self.is_settled(info, &replicas, now);
@@ -110,7 +110,7 @@ impl VoterPlanner {
         } else if is_settled {
             plan
         } else {
-            VoterPlan::Waiting("the last change is not committed, or was a few seconds ago".to_owned())
+            VoterPlan::Waiting("the last change is not committed yet, or was made only a few seconds ago".to_owned())
         }
     }
 
@@ -171,7 +171,9 @@ impl VoterPlanner {
         } else if let Some(voter) = surplus {
             remove(voter)
         } else if let Some(id) = missing().map(|one| one.node_id).min() {
-            VoterPlan::Waiting(format!("controller {id} has no vote; it must follow the leader for 10 s in a row"))
+            VoterPlan::Waiting(format!(
+                "controller {id} has no vote; it must follow the leader for 10 s without interruption"
+            ))
         } else if let Some(id) = self.unwanted_since.keys().next() {
             VoterPlan::Waiting(format!("voter {id} is not in the settings; it is removed after 2 minutes"))
         } else {
@@ -223,7 +225,8 @@ impl<'a> ObservedReplicas<'a> {
             return Err(format!("voter {} is not in the settings, but leads; {next}", self.leader.replica_id));
         }
         Err(format!(
-            "{alive} of {voters} voters would be alive after the next change, want {needed}; not alive: {dead}"
+            "{alive} of {voters} voters would be alive after the next change, expected at least {needed}; not alive: \
+             {dead}"
         ))
     }
 }
@@ -296,7 +299,12 @@ mod tests {
             // 3 to 5 controllers.
             ("1 2 3", "5 4", "1 2 3 4 5", "add 4"),
             ("1 2 3", "4x 5", "1 2 3 4 5", "add 5"),
-            ("1 2 3 5", "4x", "1 2 3 4 5", "controller 4 has no vote; it must follow the leader for 10 s in a row"),
+            (
+                "1 2 3 5",
+                "4x",
+                "1 2 3 4 5",
+                "controller 4 has no vote; it must follow the leader for 10 s without interruption",
+            ),
             // A replaced disk. The old one may have been a voter, or is still an observer.
             ("1 2 3x", "3'", "1 2 3", "remove 3"),
             ("1 2", "3' 3x", "1 2 3", "add 3'"),
@@ -310,25 +318,46 @@ mod tests {
             ("1 2 3 4x 5", "", "1 2 3", "remove 4"),
             ("1 2 3x 4", "", "1 2 3", "remove 4"),
             // A voter is in the settings, but dead.
-            ("4 1 2 3x", "", "1 2 3", "2 of 3 voters would be alive after the next change, want 3; not alive: 3"),
+            (
+                "4 1 2 3x",
+                "",
+                "1 2 3",
+                "2 of 3 voters would be alive after the next change, expected at least 3; not alive: 3",
+            ),
             (
                 "1 2 3x 4x 5",
                 "",
                 "1 2 3 4",
-                "2 of 4 voters would be alive after the next change, want 3; not alive: 3, 4",
+                "2 of 4 voters would be alive after the next change, expected at least 3; not alive: 3, 4",
             ),
-            ("1 2x 3x", "4", "1 2 3 4", "2 of 4 voters would be alive after the next change, want 3; not alive: 2, 3"),
+            (
+                "1 2x 3x",
+                "4",
+                "1 2 3 4",
+                "2 of 4 voters would be alive after the next change, expected at least 3; not alive: 2, 3",
+            ),
             // Other controllers: the present ones stay until those are voters.
             ("1 2 3", "4 5 6", "4 5 6", "add 4"),
             ("1 2 3 4", "5x 6x", "4 5 6", "remove 3"),
-            ("1 2 4", "5x 6x", "4 5 6", "controller 5 has no vote; it must follow the leader for 10 s in a row"),
+            (
+                "1 2 4",
+                "5x 6x",
+                "4 5 6",
+                "controller 5 has no vote; it must follow the leader for 10 s without interruption",
+            ),
             // An adopted cluster.
             ("1 2 3 9", "", "1 2 3", "complete"),
             ("9 1 2 3 4", "", "1 2 3", "remove 4"),
             ("1 2 3 9x", "9'", "1 2 3", "remove 9"),
             // A single controller remains.
             ("1 2", "", "1", "remove 2"),
-            ("2 1", "", "1", "voter 2 is not in the settings, but leads; restart its pod, so that the other one leads"),
+            (
+                "2 1",
+                "",
+                "1",
+                "voter 2 is not in the settings, but is the leader; restart its pod, so that the other voter becomes \
+                 the leader",
+            ),
         ] {
             let (info, wanted, start) = (quorum(voters, observers), controllers(wanted), Instant::now());
             let mut planner = VoterPlanner::default();
@@ -344,15 +373,15 @@ mod tests {
         let mut info = quorum("1 2 3", "4");
         info.leader_id = Some(node(4));
         let plan = VoterPlanner::default().plan(&info, &wanted, &known(), now);
-        assert_eq!(describe(plan), "the leader was removed from the voters, and resigns");
+        assert_eq!(describe(plan), "the leader was removed from the voters, and is resigning");
         info.voters[2].directory_id = None;
         assert_eq!(VoterPlanner::default().plan(&info, &wanted, &known(), now), VoterPlan::Complete);
     }
 
     #[test]
     fn changes_wait_for_the_last_one() {
-        const RECENT: &str = "the last change is not committed, or was a few seconds ago";
-        const JOINING: &str = "controller 4 has no vote; it must follow the leader for 10 s in a row";
+        const RECENT: &str = "the last change is not committed yet, or was made only a few seconds ago";
+        const JOINING: &str = "controller 4 has no vote; it must follow the leader for 10 s without interruption";
         const UNWANTED: &str = "voter 4 is not in the settings; it is removed after 2 minutes";
         const UNLISTED: &str = "voter 9 is not in the settings; it is removed after 2 minutes";
         let (mut planner, start) = (VoterPlanner::default(), Instant::now());

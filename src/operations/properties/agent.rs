@@ -68,28 +68,32 @@ pub(crate) async fn run_round(rounds: &mut Rounds<'_>, own: &mut KafkaConnection
 fn describe_held(context: &SidecarContext, key: &str, held: &HeldValue) -> String {
     match held {
         HeldValue::UntilRestart { present, next } => format!(
-            "{key} stays {present}, and becomes {next} when this pod restarts. Name the value that you want in a new or \
-             changed line of the settings, or {RESTART}"
+            "{key} stays {present}, and becomes {next} when this pod restarts. Set the value that you want by adding \
+             or changing the property in the settings, or {RESTART}"
         ),
         HeldValue::ByOverride(value) => {
             format!(
-                "Kafka's command sets {key} to {value}, as by --override, which hides its line. Remove one of the two"
+                "Kafka's command line sets {key} to {value}, for example with --override, so the property has no \
+                 effect. Remove the argument or the property"
             )
         }
         HeldValue::ByPerson => {
             format!(
-                "{key} is not changed, because it was set by hand. The condition about its dynamic config has the command"
+                "{key} is not changed, because it was set manually. See the condition about its dynamic config for \
+                 the command to run"
             )
         }
         HeldValue::Unapplied(_) if is_retention(key) => {
             format!(
-                "Kafka has not applied the dynamic config {key}; its log has the cause. Restart this pod, so that its file has the settings"
+                "Kafka has not applied the dynamic config {key}; see Kafka's log for the cause. Restart this pod, so \
+                 that server.properties has the value from the settings"
             )
         }
         HeldValue::Unapplied(source) => {
             let command = config_tool(context).delete(context.channels.node_id, *source, key);
             format!(
-                "Kafka has not applied the dynamic config {key}; its log has the cause. To delete it, run in Kafka's container: {command}"
+                "Kafka has not applied the dynamic config {key}; see Kafka's log for the cause. To delete the \
+                 config, run in Kafka's container: {command}"
             )
         }
     }
@@ -163,7 +167,7 @@ async fn send(
     let keys = Vec::from_iter(changes.iter().filter(|change| change.has_new_value()).map(|change| change.key));
     if !keys.is_empty() {
         let scope = if resource == ConfigResource::Cluster { "the cluster" } else { "this node" };
-        let message = format!("the dynamic configs of {scope} are changed: {}", keys.join(", "));
+        let message = format!("the dynamic configs of {scope} were changed: {}", keys.join(", "));
         context.publisher.publish_info(Reason::PropertiesChanged, &message);
     }
     Ok(())

@@ -33,9 +33,9 @@ pub(crate) fn properties_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> 
         (Some(obstacle), _) => obstacle,
         (None, _) if count == 0 => return None,
         (None, Some(node)) => format!("pending: {} has not reported its values", node.pod),
-        (None, None) => "in force".to_owned(),
+        (None, None) => "applied".to_owned(),
     };
-    Some(format!("properties: {} that Kafka changes while it runs, {state}\n", pluralize(count, "line")))
+    Some(format!("properties: {} that Kafka can change at runtime, {state}\n", pluralize(count, "value")))
 }
 
 /// The group and the key of each line that needs no restart.
@@ -58,7 +58,7 @@ fn unused_line(stored: &Cluster, lines: &[(&str, &String)], snapshots: &[&Snapsh
         let mut readers = stored.pools.iter().filter(|pool| pool.roles.is_broker() || *key == MIN_INSYNC_REPLICAS);
         *group != "all" && readers.all(|pool| pool.roles.short_name() != *group)
     })?;
-    Some(format!("but properties.{group}: {key} reaches no broker; move it to properties.all"))
+    Some(format!("but properties.{group}: {key} applies to no broker; move it to properties.all"))
 }
 
 fn obstacle(stored: &Cluster, snapshot: &Snapshot, count: usize) -> Option<String> {
@@ -78,7 +78,7 @@ fn obstacle(stored: &Cluster, snapshot: &Snapshot, count: usize) -> Option<Strin
             .then(|| format!("not verified: the agent of {pod} refuses its settings, or has not read them yet"));
     };
     if properties.revision != cluster::live_revision(stored) {
-        return Some(format!("pending: {pod} has earlier settings, and gets the present ones within two minutes"));
+        return Some(format!("pending: {pod} has outdated settings, and gets the current settings within two minutes"));
     }
     (count > 0 && !properties.in_force).then(|| format!("pending: {pod} does not use all of them; see its conditions"))
 }

@@ -144,8 +144,9 @@ impl RetentionGuard {
                 RetentionCut::Held(approvals.request(&problem, &change, |id| notes.is_used(id)))
             } else if let Some(key) = lagging_key(&change, wanted, configs) {
                 RetentionCut::Held(format!(
-                    "the approved change of {} waits, because half of it could delete records. {key} was set by hand, by \
-                     --override, or to a ${{…}}: give it the new value there first",
+                    "the approved change of {} is held back, because applying only part of it could delete records. \
+                     {key} was set manually, by --override, or to a ${{…}} placeholder: set the new value there \
+                     first",
                     change.describe()
                 ))
             } else {

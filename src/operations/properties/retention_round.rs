@@ -64,7 +64,7 @@ impl RetentionRound {
         self.obstacle = self.guard.step(wanted, &[], approvals).cut.map(|cut| match cut {
             RetentionCut::Held(message) => message,
             RetentionCut::Approved { change, .. } => {
-                format!("the change of {} has an approval, and waits until Kafka serves", change.describe())
+                format!("the change of {} is approved, and will be applied when Kafka is serving", change.describe())
             }
         });
         self.write_note(wanted).await;
@@ -90,7 +90,7 @@ impl RetentionRound {
         let entries = context.state.approvals.borrow().clone();
         let step = self.guard.step(wanted, configs, Approvals { entries: &entries, now: SystemTime::now() });
         self.obstacle = self.apply(context, own, step).await.unwrap_or_else(|error| {
-            Some(format!("the use of an approval cannot be recorded: {}. The agent tries again", error_chain(&error)))
+            Some(format!("the use of an approval cannot be recorded: {}. The agent will retry", error_chain(&error)))
         });
         self.guard.follow_settings(wanted);
         self.write_note(wanted).await;
@@ -133,8 +133,8 @@ impl RetentionRound {
         if !waiting.is_empty() {
             let names = Vec::from_iter(waiting.iter().take(MAX_NAMED_TOPICS).copied()).join(", ");
             return Ok(Some(format!(
-                "the approved change of {} waits until the declared retention is applied to {}. See the conditions \
-                 DeclarationNotApplied",
+                "the approved change of {} is held back until the declared retention is applied to {}. See the \
+                 DeclarationNotApplied conditions",
                 change.describe(),
                 named(&pluralize(waiting.len(), "topic"), names)
             )));

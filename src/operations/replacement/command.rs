@@ -23,17 +23,17 @@ use crate::session::{ClusterArgs, CommandAccess, CommandProgress, ObjectName, wi
   kubectl kraftlet replace --namespace prod events-1 --confirm   # its machine is lost
   kubectl kraftlet replace --namespace prod events-1 --confirm --disk 3f2a91c2
 
-A disk is deleted only if it was lost with its machine, or if --disk has its id, and only while other nodes have all \
-its data. A machine counts as lost when its Node is deleted, or is not ready and has the taint \
-node.kubernetes.io/out-of-service. The command ends when the node votes and is in sync again. After an interruption, \
-run it again: it does not delete the new disk.
+A disk is deleted only if it was lost with its machine, or if you pass its id with --disk, and only while other \
+nodes have all its data. A machine counts as lost when its Node is deleted, or is not ready and has the taint \
+node.kubernetes.io/out-of-service. The command finishes when the node is a voter and is in sync again. If it is \
+interrupted, run it again: it does not delete the new disk.
 
 Required permissions: list pods and persistentvolumeclaims; get and create pods/portforward; get configmaps, \
 statefulsets and persistentvolumes; get and list nodes; with --confirm also delete pods and persistentvolumeclaims.
-Exit codes: 0 planned, or the node votes and is in sync; 1 may succeed if tried again; 2 a person must change \
-something; 64 wrong usage.")]
+Exit codes: 0 planned, or the node is a voter and is in sync; 1 may succeed if tried again; 2 manual action is \
+required; 64 wrong usage.")]
 pub(crate) struct KubectlReplaceArgs {
-    /// The pod of the node. It need not exist
+    /// The pod of the node to replace. The pod does not have to exist
     #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]
     pod: String,
     /// Execute the plan
@@ -42,7 +42,7 @@ pub(crate) struct KubectlReplaceArgs {
     /// Also delete this disk, because it is broken; may be repeated. The plan prints the id of each disk
     #[arg(long, value_name = "ID")]
     disk: Vec<DiskId>,
-    /// How long to wait before each deletion, and then until the node votes and is in sync
+    /// How long to wait for each deletion to become safe, and then for the node to be a voter and in sync
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse_timeout)]
     timeout: Duration,
 }
@@ -115,8 +115,10 @@ impl Replacement<'_> {
             self.progress.print(&render_table(["DISK", "ID", "STATE", "PLAN"], &rows));
         }
         for id in self.args.disk.iter().filter(|id| observed.disks.iter().all(|disk| disk.id() != **id)) {
-            self.progress
-                .print(&format!("{} has no disk {id}: it is replaced already, or the id is wrong.\n", self.args.pod));
+            self.progress.print(&format!(
+                "{} has no disk {id}: it has already been replaced, or the id is wrong.\n",
+                self.args.pod
+            ));
         }
     }
 
@@ -171,7 +173,7 @@ impl Replacement<'_> {
         let (object, is_deleted) = match step {
             ReplacementStep::Complete => return Ok(StepOutcome::Complete),
             ReplacementStep::Wait(cause) => return Ok(StepOutcome::Waiting(cause)),
-            ReplacementStep::DeleteClaim(disk) => (format!("claim {}", disk.name), self.pod.delete_claim(&disk).await?),
+            ReplacementStep::DeleteClaim(disk) => (format!("PVC {}", disk.name), self.pod.delete_claim(&disk).await?),
             ReplacementStep::DeletePod(pod) => (format!("pod {}", self.args.pod), self.pod.delete_pod(&pod).await?),
         };
         if is_deleted {

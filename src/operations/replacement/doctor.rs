@@ -29,7 +29,8 @@ async fn check_disks(session: &ClusterSession, pod: &ClusterPod) -> ApiResult<Op
         if let DiskPlace::OnUnknownMachine(machine) | DiskPlace::OnLostMachine(machine) = disk.place {
             let object = CheckedObject::of_pod(DoctorArea::Machine, pod.name(), format_args!("machine {machine}"));
             let cause = format!(
-                "the pod waits for this machine, which is down and has its disk {name}; bring it back if you can"
+                "the pod is waiting for this machine, which is down and holds the pod's disk {name}; bring the \
+                 machine back if you can"
             );
             return Ok(Some(object.critical(Reason::MachineNotReady, cause).with_next(NextCommand::Replace)));
         }

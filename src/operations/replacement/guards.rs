@@ -23,8 +23,9 @@ pub(crate) fn check_machines(observed: &ReplacementObservation) -> Result<(), Re
     });
     let Some(machine) = of_pod.or(of_disk) else { return Ok(()) };
     Err(refusal(format!(
-        "machine {machine} is not ready, and may still run the Kafka of {}; bring it back, or make sure that it is \
-         switched off and then run: kubectl taint node {machine} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute",
+        "machine {machine} is not ready, and may still be running Kafka for {}; bring the machine back, or make sure \
+         that it is switched off and then run: kubectl taint node {machine} \
+         {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute",
         observed.node.pod
     )))
 }
@@ -40,12 +41,12 @@ pub(crate) fn check_stop(observed: &ReplacementObservation) -> Result<&CopyRepor
     let is_running = |pod: &NodePod| pod.power() == Some(MachinePower::On) && pod.process == NodeProcess::Running;
     if !observed.pod.as_ref().is_some_and(is_running) {
         return Err(obstacle(format!(
-            "the cluster is still in contact with node {node_id}, although Kubernetes runs no Kafka for {pod}; if \
-             that lasts, the old Kafka still runs, and its machine must be switched off"
+            "the cluster is still in contact with node {node_id}, although Kubernetes reports no running Kafka for \
+             {pod}; if this persists, the old Kafka process is still running, and you must switch off its machine"
         )));
     }
     match &observed.stop_blocker {
-        Some(blocker) => Err(obstacle(format!("{pod} runs, and cannot stop yet: {blocker}"))),
+        Some(blocker) => Err(obstacle(format!("{pod} is running, and cannot stop yet: {blocker}"))),
         None => Ok(report),
     }
 }
@@ -66,7 +67,7 @@ pub(crate) fn check_data_deletion(observed: &ReplacementObservation) -> Result<(
             Err(obstacle(format!("the partitions of {} are unknown; start a broker that can report them", node.pod)))
         }
         Some(PartitionCopies { without_other_copy, .. }) if !without_other_copy.is_empty() => Err(obstacle(format!(
-            "no other broker that runs and keeps its disk is in sync for {without_other_copy}; start the other \
+            "no other broker that is running and keeps its disk is in sync for {without_other_copy}; start the other \
              brokers, or wait until they have caught up"
         ))),
         Some(_) => Ok(()),
@@ -79,14 +80,14 @@ fn check_settings(
 ) -> Result<(), ReportedError> {
     if !is_cluster_formed {
         return Err(refusal(format!(
-            "the cluster is not marked as formed, so {pod} could take its empty disk for that of a new cluster; set \
-             `formed: true`, which needs no restart"
+            "the cluster is not marked as formed, so {pod} could treat its empty disk as a disk of a new cluster; \
+             set `formed: true`, which needs no restart"
         )));
     }
     if *is_loss_accepted {
         return Err(refusal(format!(
-            "storage.formatEmptyDiskOf in the settings has {pod}, so its empty disk would be formatted without a \
-             check; remove it there"
+            "storage.formatEmptyDiskOf in the settings lists {pod}, so its empty disk would be formatted without a \
+             check; remove that entry"
         )));
     }
     Ok(())
@@ -112,7 +113,7 @@ fn check_last_replicas(node: &ReplacedNode, partitions: &PartitionCopies) -> Res
     if !leaderless.is_empty() {
         return Err(refusal(format!(
             "there is no leader for {leaderless}, so {pod} may have the last copy of their records; start the other \
-             brokers or bring its disk back, and only otherwise give up its replicas with kubectl kraftlet \
+             brokers or bring its disk back; as a last resort, give up its replicas with kubectl kraftlet \
              recover-quorum --without {pod}"
         )));
     }
@@ -130,7 +131,7 @@ fn check_holders(
         return Ok(());
     }
     Err(obstacle(format!(
-        "without {}, only {count} of the voters {} have all metadata and keep their disks; want {needed}",
+        "without {}, only {count} of the voters {} have all metadata and keep their disks, expected at least {needed}",
         node.pod,
         join_ids(voters)
     )))

@@ -159,7 +159,9 @@ impl FromStr for DiskId {
         if text.len() == ID_LENGTH && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Ok(Self(text.to_ascii_lowercase()));
         }
-        Err(format!("want {ID_LENGTH} hexadecimal digits, as in the column ID that the command prints without --disk"))
+        Err(format!(
+            "expected {ID_LENGTH} hexadecimal digits, as in the ID column that the command prints without --disk"
+        ))
     }
 }
 

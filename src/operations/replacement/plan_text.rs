@@ -14,8 +14,8 @@ const SILENT: &str = "has no contact with the quorum, although Kubernetes lists 
     this command again in a minute";
 
 /// The default placement only prefers another machine, and a local volume then keeps the pod where it has started.
-const PLACEMENT_ADVICE: &str = "If there is no new machine yet, add it first. Otherwise the pod can start beside another \
-    Kafka pod, and its new volume keeps it there.";
+const PLACEMENT_ADVICE: &str = "If there is no new machine yet, add it first. Otherwise the pod can start on the \
+    same machine as another Kafka pod, and its new volume keeps it there.";
 
 /// The node, and the state of its pod.
 pub(super) fn describe_pod(ReplacementObservation { node, pod, copies, .. }: &ReplacementObservation) -> String {
@@ -37,7 +37,7 @@ pub(super) fn describe_pod(ReplacementObservation { node, pod, copies, .. }: &Re
 pub(super) fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String; 4] {
     let state = match (disk.owner, &disk.place) {
         (DiskOwner::DeletedClaim, _) => "is being deleted".to_owned(),
-        (DiskOwner::Pod, DiskPlace::Reachable) => "is a part of the pod".to_owned(),
+        (DiskOwner::Pod, DiskPlace::Reachable) => "is part of the pod".to_owned(),
         (_, DiskPlace::Unbound) => "has no volume yet".to_owned(),
         (_, DiskPlace::Reachable) => "a machine can use it".to_owned(),
         (_, DiskPlace::OnUnknownMachine(machine)) => format!("needs {machine}, which is not ready"),
@@ -52,8 +52,8 @@ pub(super) fn describe_disk(plan: &ReplacementPlan, disk: &NodeDisk) -> [String;
 /// What is true of a node with these roles when its replacement is complete.
 pub(super) fn describe_goal(roles: ProcessRoles) -> &'static str {
     match roles {
-        ProcessRoles::Combined => "votes and is in sync",
-        ProcessRoles::Controller => "votes",
+        ProcessRoles::Combined => "is a voter and is in sync",
+        ProcessRoles::Controller => "is a voter",
         ProcessRoles::Broker => "is in sync",
     }
 }
@@ -64,13 +64,13 @@ pub(super) fn render_plan(plan: &ReplacementPlan, observed: &ReplacementObservat
     let deleted: Vec<&NodeDisk> = observed.disks.iter().filter(|disk| plan.deletes(disk)).collect();
     let claims = deleted.iter().filter(|disk| disk.owner == DiskOwner::Claim);
     let effect = "This deletes the data on its volume, unless its reclaim policy is Retain";
-    let mut steps: Vec<String> = claims.map(|disk| format!("Delete the claim {}. {effect}.", disk.name)).collect();
+    let mut steps: Vec<String> = claims.map(|disk| format!("Delete the PVC {}. {effect}.", disk.name)).collect();
     steps.extend(plan.pod_deletion(observed).map(|cause| match cause {
         PodDeletion::HoldsDisk => {
             format!("Delete the pod {pod}. The StatefulSet creates it again, with an empty disk.")
         }
         PodDeletion::OnLostMachine => format!("Delete the pod {pod}. It starts on another machine, with its disks."),
-        PodDeletion::LacksClaim => format!("Delete the pod {pod}. The StatefulSet creates it again, with its claims."),
+        PodDeletion::LacksClaim => format!("Delete the pod {pod}. The StatefulSet creates it again, with its PVCs."),
         PodDeletion::HasFailed => format!("Delete the pod {pod}, so that init runs again. Its disks are kept."),
     }));
     steps.push(format!("Wait until {pod} {}.", describe_goal(observed.node.roles)));
@@ -94,7 +94,7 @@ fn describe_copies(observed: &ReplacementObservation, CopyReport { metadata, par
     let mut lines = vec!["Other copies:".to_owned(), format!("- The voters {holders} have all committed metadata.")];
     lines.extend(partitions.iter().map(|copies| {
         if copies.count == 0 {
-            return "- The node has no replicas of partitions.".to_owned();
+            return "- The node has no partition replicas.".to_owned();
         }
         let partitions = pluralize(copies.count, "partition");
         format!("- The node has replicas of {partitions}. Each is in sync on another broker that responds.")

@@ -76,7 +76,7 @@ impl ReplacedPod<'_> {
         }
         let api = &self.session.api;
         let list = async { api.list(&ApiResource::CLAIMS.in_namespace(api.namespace())?, "").await };
-        let claims: Vec<ClaimObject> = list.await.map_err(failure("cannot list claims"))?;
+        let claims: Vec<ClaimObject> = list.await.map_err(failure("cannot list PVCs"))?;
         let own_claims: Vec<_> = claims.iter().filter(|claim| claim_names.contains(&claim.metadata.name)).collect();
         let power = pod.as_ref().and_then(NodePod::power);
         for claim in &own_claims {
@@ -109,7 +109,7 @@ impl ReplacedPod<'_> {
     /// The uid protects a new claim of the same name. Returns whether this request has deleted it.
     pub(crate) async fn delete_claim(&self, disk: &NodeDisk) -> Result<bool, CommandError> {
         let deleted = self.delete(ApiResource::CLAIMS, &disk.name, json!({"uid": disk.uid})).await;
-        deleted.map_err(failure(&format!("cannot delete claim {}", disk.name)))
+        deleted.map_err(failure(&format!("cannot delete PVC {}", disk.name)))
     }
 
     /// A PodDisruptionBudget would refuse the eviction of a pod that is down. The version protects a pod that was
@@ -138,7 +138,7 @@ impl ReplacedPod<'_> {
         let nodes = cluster.clone().scaled(u32::MAX).nodes(Some(self.session.api.namespace()));
         let Some(node) = nodes.iter().find(|node| node.pod.to_string() == self.name) else {
             let pods = BoundedText::new(Vec::from_iter(nodes.iter().map(|node| node.pod.to_string())).join(", "));
-            let message = format!("{} is no node of cluster {}; the settings have {pods}", self.name, cluster.name);
+            let message = format!("{} is not a node of cluster {}; the settings list {pods}", self.name, cluster.name);
             return Err(CommandError::new(Exit::Usage, Reason::PodNotFound, message));
         };
         Ok((cluster, node.clone()))
@@ -214,11 +214,11 @@ impl ReplacedPod<'_> {
             }
         }
         match errors.iter().find(|error| error.is_retryable()).or(errors.first()) {
-            None => Ok(Err("no agent runs that could report it".to_owned())),
+            None => Ok(Err("no agent is running that could report it".to_owned())),
             Some(error) if error.is_retryable() => Ok(Err(error_chain(error))),
             Some(error) => {
                 let cause = error_chain(error);
-                let message = format!("no agent reports the copies: {cause}");
+                let message = format!("no agent reports which nodes have copies of the data: {cause}");
                 Err(CommandError::new(Exit::ActionRequired, Reason::ReplacementBlocked, message))
             }
         }

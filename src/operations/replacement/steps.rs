@@ -112,7 +112,7 @@ fn wait_for_node(plan: &ReplacementPlan, observed: &ReplacementObservation) -> R
             format!("Kubernetes has not removed the old pod {name} yet, which takes up to a minute")
         }
         (Some(pod), _) if pod.is_being_deleted => format!("the old pod {name} is stopping"),
-        (_, Some(disk)) => format!("claim {} is being deleted", disk.name),
+        (_, Some(disk)) => format!("PVC {} is being deleted", disk.name),
         (None, None) => format!("the StatefulSet has not created {name} yet; its Events may show why"),
         (Some(NodePod { not_ready_reason: Some(reason), process: NodeProcess::Refused, .. }), None) => {
             return Err(guards::refusal(format!("{name} does not start: {reason}")));
@@ -137,8 +137,11 @@ fn wait_for_node(plan: &ReplacementPlan, observed: &ReplacementObservation) -> R
 fn missing_membership(node: &ReplacedNode, CopyReport { metadata, partitions }: &CopyReport) -> Option<String> {
     let pod = &node.pod;
     if node.roles.is_controller() && !metadata.holders.contains(&node.node_id) {
-        let advice =
-            if node.has_manual_vote { "; with membership.controllers: manual, replace its vote yourself" } else { "" };
+        let advice = if node.has_manual_vote {
+            "; with membership.controllers: manual, you must update the voters yourself"
+        } else {
+            ""
+        };
         return Some(format!("{pod} is not a voter with all metadata yet{advice}"));
     }
     if !metadata.is_node_fetching {
@@ -207,7 +210,7 @@ mod tests {
             (|it| metadata(it).voters = ids(&[0, 1, 2, 3]), "not yet: without events-1, only 2 of the voters"),
             (|it| partitions(it).single_replica.add("a-0"), "refused: events-1 has the only replica of a-0"),
             (|it| partitions(it).leaderless.add("a-0"), "refused: there is no leader for a-0"),
-            (|it| partitions(it).without_other_copy.add("a-0"), "not yet: no other broker that runs"),
+            (|it| partitions(it).without_other_copy.add("a-0"), "not yet: no other broker that is running"),
         ];
         check(&lost_machine(), &[], table);
         let mut controller = lost_machine();
@@ -228,7 +231,7 @@ mod tests {
 
     #[test]
     fn no_step_starts_a_second_kafka() {
-        const MAY_RUN: &str = "refused: machine m1 is not ready, and may still run the Kafka of events-1";
+        const MAY_RUN: &str = "refused: machine m1 is not ready, and may still be running Kafka for events-1";
         const IN_CONTACT: &str = "not yet: the cluster is still in contact with node 1";
         let table: &[(Change, &str)] = &[
             (|it| set_machine(it, MachinePower::Unknown), MAY_RUN),
@@ -259,7 +262,7 @@ mod tests {
             (|_| {}, "delete data-events-1"),
             (|it| it.disks.insert(0, claim("logs-events-1", "0badc0de")), "delete data-events-1"),
             (|it| it.disks[0].owner = DiskOwner::Pod, "delete pod"),
-            (|it| it.stop_blocker = Some("at min ISR".to_owned()), "not yet: events-1 runs, and cannot stop yet"),
+            (|it| it.stop_blocker = Some("at min ISR".to_owned()), "not yet: events-1 is running, and cannot stop yet"),
             (|it| metadata(it).voters = ids(&[0, 1]), "refused: the voters 0, 1 have no majority without events-1"),
         ];
         check(&healthy(), &[DISK_ID], named);
@@ -273,8 +276,8 @@ mod tests {
             (|_| {}, "delete pod"),
             (|it| partitions(it).without_other_copy.add("a-0"), "not yet: no other broker"),
             (|it| pod(it).is_being_deleted = true, "wait: the old pod events-1 is stopping"),
-            (|it| pod(it).machine = None, "wait: claim data-events-1 is being deleted"),
-            (|it| it.pod = None, "wait: claim data-events-1 is being deleted"),
+            (|it| pod(it).machine = None, "wait: PVC data-events-1 is being deleted"),
+            (|it| it.pod = None, "wait: PVC data-events-1 is being deleted"),
         ];
         check(&observed, &[], table);
         observed.disks.clear();

@@ -33,25 +33,28 @@ use crate::state::{CaOrigin, CaSecret, CaTime, RecordPlace};
   kubectl kraftlet rotate-ca --namespace prod --to events-ca
   kubectl kraftlet rotate-ca --namespace prod --trusted-outside --lock-out User:CN=retired
 
-The stages are: trust the next CA, issue certificates with it, remove the old CA. A stage ends when all nodes and \
-all applications with the sidecar have confirmed it, and no other client would be locked out. Until then, the \
-command names what it waits for. The last stage ends the connections of the old CA. No pod restarts. After Ctrl-C or a timeout, run it again: it continues the rotation \
-that is in progress, and otherwise starts one. With a CA of your own, first put the next one into its Secret.
+The stages are: trust the next CA, issue certificates with it, remove the old CA. A stage is complete when all nodes \
+and all applications with the sidecar have confirmed it, and no other client would be locked out. Until then, the \
+command prints what it is waiting for. The last stage closes the connections that use the old CA. No pod is \
+restarted. After Ctrl-C or a timeout, run the command again: it continues a rotation that is in progress, and \
+otherwise starts a new one. If you use your own CA, first put the next CA into its Secret.
 
 Required permissions: list pods; get and create pods/portforward, also in the namespaces of clients.allow; get \
 configmaps; get and patch the cluster's Secrets in kraftlet-ca. Optional: patch the ConfigMap kraftlet-state.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlRotateCaArgs {
     /// Print the stage, the next actions and what they wait for, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Change to your own CA in this Secret of the namespace kraftlet-ca; the signer then follows its changes
+    /// Switch to your own CA, stored in this Secret in the namespace kraftlet-ca; the signer then follows changes to
+    /// the Secret
     #[arg(long, value_name = "SECRET", value_parser = state::parse_input_name)]
     to: Option<String>,
-    /// Confirm that all clients without the sidecar or the engine trust the next CA, which kraftlet cannot observe
+    /// Confirm that all clients without the sidecar or the engine trust the next CA. kraftlet cannot check this itself
     #[arg(long)]
     trusted_outside: bool,
-    /// Do not wait for this client, as the command names it; "all" for every client, after a leak. Can be repeated
+    /// Do not wait for this client, named as in the command's output; may be repeated. After a leak, use "all" for
+    /// every client
     #[arg(long, value_name = "CLIENT")]
     lock_out: Vec<String>,
     #[command(flatten)]
@@ -89,8 +92,8 @@ const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Further ones are only counted.
 const MAX_SHOWN_HOLDS: usize = 50;
 
-const UNKNOWABLE: &str = "kraftlet cannot know which CAs a client without the sidecar trusts, and it knows no client \
-    that has not connected since Kafka has started, or in the last 7 days.";
+const UNKNOWABLE: &str = "kraftlet cannot determine which CAs a client without the sidecar trusts. It only lists \
+    clients that have connected since Kafka started, and within the last 7 days.";
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(), CommandError> {
     let result = with_cluster(cluster, CommandAccess::Change, async |session| {
@@ -115,7 +118,8 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
         let note = if args.lock_out.iter().any(|name| name == ALL_CLIENTS) {
             "Run the command again. Until it has succeeded, the nodes may trust a key that existed before."
         } else {
-            "Run the command again to continue. Without it, the signer continues by itself; kubectl kraftlet status shows when."
+            "Run the command again to continue. Otherwise the signer continues automatically; kubectl kraftlet \
+             status shows when."
         };
         error.with_notes(vec![note.to_owned()])
     })
@@ -168,8 +172,10 @@ impl Rotation<'_> {
         if let Err(defect) =
             state::try_ca(&observed.issuer, &self.observer.secrets.node_names, self.session.now().await)
         {
-            self.progress
-                .print(&format!("the current CA fails its trial: {}", error_chain(&ReportedError::from(defect))));
+            self.progress.print(&format!(
+                "the current CA fails the signer's test: {}",
+                error_chain(&ReportedError::from(defect))
+            ));
         }
         self.print_earlier_rotation(step.stage, &observed);
         self.progress.print(&step.stage.to_string());
@@ -180,7 +186,7 @@ impl Rotation<'_> {
             }
             (None, _) => step.actions.iter().for_each(|action| self.progress.print(&format!("  next: {action}"))),
         }
-        self.print_holds("waits for", &step.holds);
+        self.print_holds("waiting for", &step.holds);
         if step.stage == RotationStage::Idle {
             let clients = &observation.clients;
             let (stores, applications) = (observation.stores.len(), clients.pods.len());
@@ -221,7 +227,8 @@ impl Rotation<'_> {
                     self.print_existing_key(has_existed, &observed);
                     return Ok(());
                 }
-                self.progress.print("the key that signs now existed before this command, so one more rotation follows");
+                self.progress
+                    .print("the current signing key existed before this command, so one more rotation follows");
                 stage = RotationStage::Idle;
             }
             if step.stage == RotationStage::Idle
@@ -340,13 +347,16 @@ impl Rotation<'_> {
             return Ok(());
         }
 
-        let message =
-            "the last change of your Secret has kept the key of the CA, so none of its certificates is locked out";
+        let message = "the last change to your Secret kept the CA's key, so none of its certificates is locked out";
         if self.args.lock_out.is_empty() {
             self.progress.print(message);
             return Ok(());
         }
-        Err(CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, format!("{message}; put a new key there")))
+        Err(CommandError::new(
+            Exit::ActionRequired,
+            Reason::CaNotManaged,
+            format!("{message}; put a CA with a new key into the Secret"),
+        ))
     }
 
     /// With this record, the signer refuses an older CA also after the loss of the whole Kubernetes.
@@ -355,8 +365,9 @@ impl Rotation<'_> {
         let place = RecordPlace::of_ca_revision(&self.session.api, &self.session.cluster);
         if let Err(error) = place.change(|_| Ok(Some(revision.clone()))).await {
             let cause = error_chain(&error);
-            self.progress
-                .print(&format!("delete the backups of the old CA, because a restore may not notice them: {cause}"));
+            self.progress.print(&format!(
+                "delete the backups of the old CA, because a restore may not detect that they are outdated: {cause}"
+            ));
         }
     }
 
@@ -398,7 +409,7 @@ impl Rotation<'_> {
         } else if self.replaces_every_key(observed) {
             if stage != RotationStage::Idle {
                 self.progress
-                    .print("this run completes the rotation in progress, and also replaces a CA that exists already");
+                    .print("this run completes the rotation in progress, and also replaces a CA that already exists");
             }
         } else if stage > RotationStage::Trust && observed.observation.is_published {
             let subject = observed.issuer.ca.certificate().subject();
@@ -406,8 +417,9 @@ impl Rotation<'_> {
                 "this run completes an earlier rotation and keeps {subject}; a second run replaces it"
             ));
         } else if observed.observation.next.is_some() {
-            self.progress
-                .print("the next CA exists already; if its Secret has leaked since, --lock-out all replaces it too");
+            self.progress.print(
+                "the next CA already exists; if its Secret has leaked since then, --lock-out all replaces it too",
+            );
         }
     }
 
@@ -416,8 +428,8 @@ impl Rotation<'_> {
         if !observed.keep_connections.is_empty() {
             let pods = BoundedText::new(observed.keep_connections.join(", "));
             self.progress.print(&format!(
-                "connections of the old CA stay open in {pods}, which run without kraftlet's engine; to end them: \
-                 kubectl kraftlet restart --cluster {cluster}{flags}"
+                "connections that use the old CA stay open in {pods}, which run without kraftlet's engine; to close \
+                 them: kubectl kraftlet restart --cluster {cluster}{flags}"
             ));
         }
         let subject = observed.issuer.ca.certificate().subject();
@@ -429,7 +441,7 @@ impl Rotation<'_> {
         self.progress.print(&result);
         if observed.input_error.is_some() {
             self.progress
-                .print("your Secret still cannot be used; put this CA or a new one there: docs/how-to/own-ca.md");
+                .print("your Secret still cannot be used; put this CA or a new CA into it: docs/how-to/own-ca.md");
         }
         if let Some(note) = further_trust(observed) {
             self.progress.print(&note);
@@ -440,16 +452,19 @@ impl Rotation<'_> {
     fn print_existing_key(&self, has_existed: bool, observed: &ObservedRotation) {
         let is_users = observed.issuer.origin() == CaOrigin::Brought;
         if self.locks_out_all() && (has_existed || is_users) {
-            let remedy =
-                if is_users { "store a new one, and run it again" } else { "run it without --trusted-outside" };
+            let remedy = if is_users {
+                "store a new key, and run the command again"
+            } else {
+                "run the command without --trusted-outside"
+            };
             self.progress
-                .print(&format!("the key that signs now existed before this command; if it has leaked, {remedy}"));
+                .print(&format!("the current signing key existed before this command; if it has leaked, {remedy}"));
         }
     }
 
     fn print_new_holds(&self, step: &RotationStep, printed: &mut Vec<RotationHold>) {
         let new = Vec::from_iter(step.holds.iter().filter(|hold| !printed.contains(hold)).cloned());
-        self.print_holds("waits for", &new);
+        self.print_holds("waiting for", &new);
         let advice = self.advice(step.stage, &step.holds);
         if let Some(advice) = advice.filter(|advice| Some(advice) != self.advice(step.stage, printed).as_ref()) {
             self.progress.print(&format!("  {advice}"));
@@ -475,8 +490,8 @@ impl Rotation<'_> {
                  and a restart"
             ),
             NeededFiles::Truststore => format!(
-                "Clients without a certificate, as with SASL, need the new {cluster}.truststore.pem of the ConfigMap \
-                 kraftlet-trust and a restart"
+                "Clients without a certificate, such as SASL clients, need the new {cluster}.truststore.pem from the \
+                 ConfigMap kraftlet-trust and a restart"
             ),
         });
         let need = Vec::from_iter(sentences).join(". ");
@@ -489,7 +504,7 @@ impl Rotation<'_> {
                 Some("If all clients have the sidecar or trust the next CA, add --trusted-outside.".to_owned())
             }
             RotationStage::Remove if has_outside_client => {
-                Some(format!("{need}. To go on without one, add --lock-out CLIENT."))
+                Some(format!("{need}. To continue without waiting for a client, add --lock-out CLIENT."))
             }
             RotationStage::Idle | RotationStage::Trust | RotationStage::Issue | RotationStage::Remove => None,
         }
@@ -499,19 +514,22 @@ impl Rotation<'_> {
 fn describe_wait(stage: RotationStage, holds: &[RotationHold]) -> String {
     let mut names: Vec<&str> = holds.iter().map(|hold| hold.name.as_str()).collect();
     names.dedup();
-    let waits = if names.is_empty() { String::new() } else { format!(": waits for {}", names.join(", ")) };
+    let waits = if names.is_empty() { String::new() } else { format!(": waiting for {}", names.join(", ")) };
     format!("{stage}{}", BoundedText::new(waits))
 }
 
 fn not_started_error() -> CommandError {
-    let message = "no rotation is in progress, so no client can trust the next CA; want no --trusted-outside";
+    let message =
+        "no rotation is in progress, so no client can trust the next CA: run the command without --trusted-outside";
     CommandError::new(Exit::Usage, Reason::CaRotationNotStarted, message)
 }
 
 fn no_next_ca_error(observed: &ObservedRotation) -> CommandError {
     let input = observed.secret.input_name().unwrap_or(&observed.secret.metadata.name);
-    let message =
-        format!("the CA in Secret {input} signs already; first put one with a new key there: docs/how-to/own-ca.md");
+    let message = format!(
+        "the CA in Secret {input} is already the signing CA; first put a CA with a new key into that Secret: \
+         docs/how-to/own-ca.md"
+    );
     CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, message)
         .with_notes(Vec::from_iter(further_trust(observed)))
 }
@@ -520,8 +538,8 @@ fn no_next_ca_error(observed: &ObservedRotation) -> CommandError {
 fn further_trust(observed: &ObservedRotation) -> Option<String> {
     let other = observed.issuer.anchors.iter().find(|anchor| !anchor.is_same_ca(observed.issuer.ca.certificate()))?;
     Some(format!(
-        "the nodes still accept every certificate below {}, because your ca.crt has it; to end that: \
-         docs/how-to/own-ca.md#what-the-nodes-trust",
+        "the nodes still accept every certificate that chains to {}, because your ca.crt contains that CA; to change \
+         this, see docs/how-to/own-ca.md#what-the-nodes-trust",
         BoundedText::new(other.subject())
     ))
 }

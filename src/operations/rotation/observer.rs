@@ -163,7 +163,7 @@ async fn read_settings(session: &ClusterSession, pods: &[ClusterPod]) -> Result<
     })?;
     if pod.metadata.annotations.is_attached() {
         let message =
-            "kraftlet is attached, and does not manage the CA; rotate it with the tool that writes the stores";
+            "kraftlet runs in attach mode, and does not manage the CA; rotate it with the tool that writes the stores";
         return Err(CommandError::new(Exit::ActionRequired, Reason::CaNotManaged, message));
     }
     Ok(SettingsConfigMap::read(session, pod).await?.cluster)
@@ -190,7 +190,7 @@ fn node_store(
     let fetches_on_order = matches!(config.source, ConfiguredSource::Signer(_));
     let mut state = trust.stage.to_string();
     if !fetches_on_order {
-        state += "; the kubelet renews it in its own time, or for a new pod";
+        state += "; the kubelet renews it on its own schedule, or for a new pod";
     }
     if snapshot.agent.reload == Some(ReloadSetting::AdminApi) {
         state += "; with reload: adminApi, it needs kubectl kraftlet restart";
@@ -231,7 +231,7 @@ fn earlier_settings_hold(
     let name = certificate.name.as_str();
     let anchor = certificate.installed.as_ref().and_then(|leaf| leaf.anchor);
     let is_of_this_ca = cas.all.iter().any(|ca| Some(ca.fingerprint()) == anchor);
-    let cause = format!("it runs with earlier settings for certificate {name}; restart it");
+    let cause = format!("it runs with outdated settings for certificate {name}; restart it");
     (is_of_this_ca || !settings.certificates.contains_key(name)).then(|| RotationHold::new(pod, cause))
 }
 
@@ -245,7 +245,10 @@ fn fingerprints<'a>(certificates: impl IntoIterator<Item = &'a Certificate>) -> 
 
 fn untrusted_ca_refusal(secret: &CaSecret) -> StepError {
     let name = secret.input_name().unwrap_or(&secret.metadata.name);
-    let message = format!("ca.crt of Secret {name} has neither its CA nor one above it; add it");
+    let message = format!(
+        "ca.crt of Secret {name} contains neither the Secret's CA nor a CA above it in the chain; add one of them to \
+         ca.crt"
+    );
     StepError::Failed(CommandError::new(Exit::ActionRequired, Reason::CaSecretIncomplete, message))
 }
 
@@ -259,21 +262,26 @@ fn other_source_refusal(settings: &Cluster, flags: &str) -> CommandError {
 fn steps_by_hand(certificate: &CertificateConfig, flags: &str) -> String {
     let name = &certificate.name;
     let (anchors, issuer) = match &certificate.source {
-        ConfiguredSource::Secret(secret) => (format!("ca.crt of Secret {secret}"), "put its leaf there".to_owned()),
-        ConfiguredSource::Mounted(folder) => (format!("{folder}/ca.crt"), "put its leaf there".to_owned()),
+        ConfiguredSource::Secret(secret) => {
+            (format!("ca.crt of Secret {secret}"), "put a certificate from that CA there".to_owned())
+        }
+        ConfiguredSource::Mounted(folder) => {
+            (format!("{folder}/ca.crt"), "put a certificate from that CA there".to_owned())
+        }
         ConfiguredSource::CertManager(issuer) => {
             (format!("certificates.{name}.trust"), format!("change the CA of {} {}", issuer.kind, issuer.name))
         }
         ConfiguredSource::LocalCa(folder) => (format!("certificates.{name}.trust"), format!("put it into {folder}")),
         ConfiguredSource::Signer(signer) | ConfiguredSource::PodCertificate(signer) => {
-            ("the ClusterTrustBundle".to_owned(), format!("let {signer} issue with it"))
+            ("the ClusterTrustBundle".to_owned(), format!("configure {signer} to issue certificates with it"))
         }
     };
     let is_setting = matches!(certificate.source, ConfiguredSource::CertManager(_) | ConfiguredSource::LocalCa(_));
     let accept = if is_setting { " A new file there needs kraftlet.dev/accept: SuperUsersFromOtherCa." } else { "" };
     format!(
-        "For certificate {name}:\n  1. Have both CAs in {anchors}, and in the truststore of each client.{accept}\n  \
-         2. For the new CA, {issuer}. Run kubectl kraftlet renew --all{flags}, and renew the clients.\n  \
-         3. Remove the old CA from {anchors}. Run kubectl kraftlet forget-old-trust --certificate {name}{flags}."
+        "For certificate {name}:\n  1. Put both CAs into {anchors}, and into the truststore of each \
+         client.{accept}\n  2. For the new CA, {issuer}. Run kubectl kraftlet renew --all{flags}, and renew the \
+         clients.\n  3. Remove the old CA from {anchors}. Run kubectl kraftlet forget-old-trust --certificate \
+         {name}{flags}."
     )
 }

@@ -76,7 +76,7 @@ impl<'a> CaSecrets<'a> {
 
         let tried = state::try_stored_next(&self.owner, &secret, &issuer, self.session.now().await);
         tried.map_err(|error| {
-            failed(error.context(format!("the next CA is refused; put another one into Secret {name}")))
+            failed(error.context(format!("the next CA is refused; put a different CA into Secret {name}")))
         })?;
         Ok(StoredRotation { secret, issuer, input_error: imported.err() })
     }
@@ -91,8 +91,10 @@ impl<'a> CaSecrets<'a> {
     pub(crate) async fn check_input(&self, name: &str, settings: &Cluster) -> Result<(CaSecret, CaSecret), StepError> {
         let mut secret = self.signers_secret().await?;
         if secret.metadata.name == self.owner.copy_name() {
-            let message =
-                format!("Secret {} is yours; put the next CA there, and run the command without --to", self.owner);
+            let message = format!(
+                "Secret {} already holds your own CA; put the next CA into it, and run the command without --to",
+                self.owner
+            );
             return Err(refusal(Reason::CaNotManaged, message));
         }
 
@@ -124,7 +126,7 @@ impl<'a> CaSecrets<'a> {
         ];
         if has_constraints {
             lines.push(
-                "- Add those that the CA's name constraints permit to certificates.<name>.names of the settings."
+                "- If the CA's name constraints permit a name, add it to certificates.<name>.names in the settings."
                     .to_owned(),
             );
         }
@@ -166,7 +168,7 @@ impl<'a> CaSecrets<'a> {
     /// What the signer makes of the user's Secret `name`; `None` if it has imported it.
     async fn import(&self, secret: &CaSecret, name: &str) -> ApiResult<Result<Option<CaSecret>, ReportedError>> {
         let Some(input) = self.find(name).await? else {
-            return Ok(Err(self.missing(name, "want your CA there: docs/how-to/own-ca.md")));
+            return Ok(Err(self.missing(name, "create it with your CA: docs/how-to/own-ca.md")));
         };
         let now = self.session.now().await;
         let imported = state::parse_input_with_choice(&self.owner, &input, secret.trusts_only_issuer())
@@ -205,8 +207,8 @@ impl<'a> CaSecrets<'a> {
 
         let names = Vec::from_iter(refused.iter().map(ToString::to_string)).join(" ");
         let message = format!(
-            "with a CA of yours, the signer would refuse a node with the names {names}; remove them from the settings, \
-             or allow them and those of the other nodes: `{}`",
+            "with your own CA, the signer would refuse a node with the names {names}; remove them from the settings, \
+             or allow them together with the names of the other nodes: `{}`",
             self.command_to_allow(secret, &names)
         );
         Err(refusal(Reason::NameNotPermitted, message))
@@ -225,8 +227,8 @@ impl<'a> CaSecrets<'a> {
 
         let missing = Vec::from_iter(missing).join(" ");
         let message = format!(
-            "with a CA of yours, the signer would refuse the subjects {missing}; allow them and those of other clients: \
-             `{}`",
+            "with your own CA, the signer would refuse the subjects {missing}; allow them together with the subjects \
+             of other clients: `{}`",
             self.command_to_allow(secret, &missing)
         );
         Err(refusal(Reason::SubjectNotPermitted, message))

@@ -209,7 +209,7 @@ impl StagePlanner<'_> {
                         .map_or_else(|| cause.to_owned(), |error| format!("{cause}: {error}; {RETIRED_HINT}"))
                 }
                 Ok(status) if status.engine == ClientEngineState::Outdated => {
-                    "its Java clients have not loaded the present files".to_owned()
+                    "its Java clients have not loaded the current files".to_owned()
                 }
                 Ok(_) => continue,
             };
@@ -287,7 +287,7 @@ impl fmt::Display for RotationStage {
         f.write_str(match self {
             Self::Idle => "no rotation is in progress",
             Self::Trust => "stage 1 of 3, trust the next CA",
-            Self::Issue => "stage 2 of 3, issue certificates with it",
+            Self::Issue => "stage 2 of 3, issue certificates with the next CA",
             Self::Remove => "stage 3 of 3, remove the old CA",
         })
     }

@@ -168,7 +168,7 @@ impl<'a> Rounds<'a> {
                 if has_written || report.may_succeed_later { retry_pause } else { CHECK_INTERVAL }
             }
             Err(RoundEnd::Waits(cause)) => {
-                self.publish(None, vec![format!("nothing of {} is changed: {cause}", self.subject)], None);
+                self.publish(None, vec![format!("no changes to {} are applied: {cause}", self.subject)], None);
                 retry_pause
             }
             Err(RoundEnd::NotWriter) => {
@@ -192,8 +192,10 @@ impl<'a> Rounds<'a> {
         let omitted = differences.len().saturating_sub(MAX_DIFFERENCES);
         if omitted > 0 {
             differences.truncate(MAX_DIFFERENCES);
-            differences
-                .push(format!("{} has {omitted} further differences, which are named after these", self.subject));
+            differences.push(format!(
+                "{} has {omitted} more differences, which are listed once these are resolved",
+                self.subject
+            ));
         }
 
         let obstacle = differences.first().map(BoundedText::new);

@@ -29,7 +29,7 @@ pub(crate) fn majority_vote<T: PartialEq>(own_id: NodeId, own_intent: &T, broker
     }
 
     if let Some(other) = reporting.iter().find(|broker| broker.intent.as_ref() != Some(own_intent)) {
-        return ClusterVote::Wait(format!("the settings of broker {} have another value", other.node_id));
+        return ClusterVote::Wait(format!("the settings of broker {} have a different value", other.node_id));
     }
     if reporting.len() <= brokers.len() / 2 {
         return ClusterVote::Wait(format!(

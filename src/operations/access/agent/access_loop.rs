@@ -105,8 +105,8 @@ fn publish_summary(context: &SidecarContext, inputs: &NodeInputs, revoker: &Revo
 /// For a node without the engine. Revocations in its settings are a condition, because they have no effect.
 async fn refuse_all(context: &SidecarContext, settings: PathBuf, mut requests: mpsc::Receiver<AccessRequest>) {
     let cause = match &context.inputs {
-        None => "the agent is attached, and Kafka does not use kraftlet's SSL engine",
-        Some(_) => "Kafka does not use kraftlet's SSL engine; want `reload: engine` and a listener with TLS",
+        None => "the agent runs in attach mode, and Kafka does not use kraftlet's SSL engine",
+        Some(_) => "Kafka does not use kraftlet's SSL engine; set `reload: engine` and configure a TLS listener",
     };
     if let Some(inputs) = &context.inputs {
         let sources = RevocationFiles::new(&settings, &inputs.cluster, &inputs.node).read(&InstalledBundles::new());

@@ -68,7 +68,10 @@ impl Revoker {
             refreshed: None,
             problems: Vec::new(),
             spared: Vec::new(),
-            written: Err(ReportedError::retryable(Reason::RevocationNotInForce, "the list is not written yet")),
+            written: Err(ReportedError::retryable(
+                Reason::RevocationNotInForce,
+                "the revocation list has not been written yet",
+            )),
             certificate_count: 0,
         }
     }
@@ -88,7 +91,8 @@ impl Revoker {
         let mut sources = self.files.read(&self.bundles);
         let started_with = RevocationFiles::new(&self.settings, &self.inputs.cluster, &self.inputs.node);
         for path in self.files.crls.keys().filter(|path| !started_with.crls.contains_key(*path) && !path.exists()) {
-            let unmounted = ReportedError::new(Reason::CrlIgnored, "this pod does not have it; a restart may mount it");
+            let unmounted =
+                ReportedError::new(Reason::CrlIgnored, "the file is missing in this pod; a restart may mount it");
             sources.crls.insert(path.display().to_string(), Err(unmounted));
         }
         let before = self.revocations.clone();
@@ -126,7 +130,7 @@ impl Revoker {
         let now = SystemTime::now();
         let of_problem = |problem: &Finding| {
             if prevents_start(problem.reason) {
-                let message = format!("this pod cannot start again: {}", problem.message);
+                let message = format!("this pod would fail to restart: {}", problem.message);
                 return HealthCondition::new(problem.reason, &message, now, now);
             }
             if problem.reason == Reason::RevocationsNotStored {
@@ -138,7 +142,7 @@ impl Revoker {
         let mut conditions = Vec::from_iter(self.problems.iter().map(of_problem));
         if let Some(own) = self.spared.first() {
             let problem = format!("serial {} of {} is revoked, and this node uses it", own.serial, own.issuer);
-            let message = format!("{problem}; the node accepts it until its certificate is replaced");
+            let message = format!("{problem}; the node accepts this certificate until it is replaced");
             conditions.push(HealthCondition::without_deadline(Reason::NodeCertificateRevoked, &message, now));
         }
         let gap = if checks_engine && self.certificate_count > 0 { self.report().gap } else { None };

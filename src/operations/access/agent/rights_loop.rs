@@ -156,7 +156,7 @@ async fn observe(
     let own_id = context.channels.node_id;
     let mut endpoints = ClusterEndpoints::default();
     endpoints.refresh(context);
-    let endpoint = endpoints.by_node(own_id).remove(&own_id).ok_or("the settings no longer have this controller")?;
+    let endpoint = endpoints.by_node(own_id).remove(&own_id).ok_or("this controller is no longer in the settings")?;
     let connection = KafkaConnection::open(&endpoint, Instant::now() + REQUEST_TIMEOUT).await;
     let mut connection = connection.map_err(|error| error_chain(&error))?;
     connection.allow(ROUND_TIMEOUT, REQUEST_TIMEOUT);
@@ -191,14 +191,14 @@ async fn change(
     let (of_peers, may_open) = tokio::join!(of_peers, may_open);
     let confirmations = 1 + of_peers.iter().filter(|found| **found == Some(revision)).count();
     if voters.is_empty() || confirmations <= voters.len() / 2 {
-        let cause = format!("only {confirmations} of {} voters report the settings of this pod", voters.len());
-        return RoundResult::Pending(format!("waits to {summary}: {cause}"));
+        let cause = format!("only {confirmations} of {} voters report the same settings as this pod", voters.len());
+        return RoundResult::Pending(format!("waiting to {summary}: {cause}"));
     }
 
     if let Err(error) = apply(connection, plan, may_open).await {
         return RoundResult::Pending(format!("cannot {summary}: {}", error_chain(&error)));
     }
-    context.publisher.publish_info(Reason::RightsChanged, &format!("the ACLs are changed to {summary}"));
+    context.publisher.publish_info(Reason::RightsChanged, &format!("the ACLs were changed to {summary}"));
     RoundResult::Written
 }
 
@@ -240,13 +240,14 @@ fn report(context: &SidecarContext, result: RoundResult, has_had_rights: bool) -
         RoundResult::InForce => (None, Some(CHECK_INTERVAL)),
         RoundResult::Written => (None, None),
         RoundResult::AwaitsTopics => {
-            let cause = "the permission to create a declared topic is granted after the agents have created it. The line \
-                         for topics in kubectl kraftlet status says what they wait for";
+            let cause = "the permission to create a declared topic is granted after the agents have created it. The \
+                topics line of kubectl kraftlet status shows what the agents are waiting for";
             (Some(HealthCondition::without_deadline(reason, cause, SystemTime::now())), None)
         }
         // A person may have locked out a client on purpose.
         RoundResult::Denied(entries) => {
-            let cause = format!("an ACL with DENY defeats a right of {entries}; remove the right, or that ACL");
+            let cause =
+                format!("a DENY ACL overrides a permission of {entries}; remove the permission or the DENY ACL");
             (Some(HealthCondition::without_deadline(reason, &cause, SystemTime::now())), Some(CHECK_INTERVAL))
         }
         // A cluster without rights may have the authorizer of a plug-in, which has no ACLs.

@@ -21,12 +21,13 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, with_cluster};
   kubectl kraftlet clients --namespace prod
   kubectl kraftlet clients --namespace prod --since 7d --output json | jq '.clients[].certificate'
 
-The nodes see the TLS connections of their listeners, with reload: engine. Each keeps its clients for seven days \
-and the failed handshakes for one, or until Kafka restarts. The certificate of a failed handshake is not verified.
+With reload: engine, the nodes record the TLS connections to their listeners. Each node remembers clients for seven \
+days and failed handshakes for one day, or until Kafka restarts. The certificate of a failed handshake is not \
+verified.
 Required permissions: list pods; get and create pods/portforward.
 Exit codes: 0 all nodes have reported; 2 the clients of a node are unknown; 64 wrong usage.")]
 pub(crate) struct KubectlClientsArgs {
-    /// Show what is connected now, or was seen within this time
+    /// Show the clients that are connected now, or were seen within this time
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = parse_since)]
     since: Duration,
     /// Also show the certificates with which nodes and agents connect
@@ -54,7 +55,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlClientsArgs) -> Result<Co
 }
 
 fn parse_since(text: &str) -> Result<Duration, &'static str> {
-    parse_duration(text).filter(|since| !since.is_zero()).ok_or("want a duration such as 10m, 24h or 7d")
+    parse_duration(text).filter(|since| !since.is_zero()).ok_or("expected a duration such as 10m, 24h or 7d")
 }
 
 fn tables(found: &ClusterClients, now: SystemTime) -> String {

@@ -37,7 +37,7 @@ pub(crate) async fn run(
     let path = ApiResource::PODS.named(namespace, name).map_err(unreadable)?;
     let pod: Option<Value> = session.api.find(&path).await.map_err(unreadable)?;
     let Some(pod) = pod.filter(|pod| annotation(pod, CLIENT_ANNOTATION).is_some()) else {
-        let problem = format!("no such pod has the annotation {CLIENT_ANNOTATION}");
+        let problem = format!("the pod does not exist, or lacks the annotation {CLIENT_ANNOTATION}");
         return Err(failure(Exit::Usage, Reason::PodNotFound, &problem));
     };
     let before = query_pod(session, namespace, &pod).await;
@@ -60,17 +60,17 @@ pub(crate) async fn run(
                         format!("{namespace}/{name}: {}: serial {serial} is installed", Reason::ClientLeafInstalled);
                     on_call::print_line(&ProgressBar::hidden(), &line);
                     if status.engine == ClientEngineState::NotUsed {
-                        print_note(
-                            Severity::Note
-                                .label("no client in the pod has kraftlet's jar, so it must read the files again"),
-                        );
+                        print_note(Severity::Note.label(
+                            "no client in the pod has kraftlet's jar, so the application itself must reload the \
+                             files",
+                        ));
                     }
                     return;
                 }
                 Ok(status) => status.error.map(|error| error.to_string()),
                 Err(problem) => Some(problem),
             };
-            wait.set_cause(problem.clone().unwrap_or_else(|| "its sidecar waits for the signer".to_owned()));
+            wait.set_cause(problem.clone().unwrap_or_else(|| "its sidecar is waiting for the signer".to_owned()));
             if let Some(problem) = problem.filter(|problem| *problem != cause) {
                 print_note(Severity::Note.label(format_args!("{namespace}/{name}: {problem}")));
                 cause = problem;
@@ -101,7 +101,7 @@ async fn order_renewal(session: &ClusterSession, namespace: &str, name: &str) ->
         let log = log.map_err(unreadable)?;
         renewal_token_in(&log).unwrap_or_default().clone_into(&mut token);
     }
-    let problem = format!("the log of its sidecar has no valid token for this order; {REPLACE_POD}");
+    let problem = format!("the log of its sidecar has no valid token for this request; {REPLACE_POD}");
     Err(failure(Exit::ActionRequired, Reason::OrderFailed, &problem))
 }
 

@@ -77,7 +77,8 @@ impl<'a> RevocationStore<'a> {
         }
         for failure in &failures {
             print_note(
-                Severity::Note.label(format_args!("one copy of the list is not written: {}", error_chain(failure))),
+                Severity::Note
+                    .label(format_args!("one copy of the revocation list was not written: {}", error_chain(failure))),
             );
         }
         let (name, uid) = self.settings.first().cloned().unwrap_or((STATE_CONFIG_MAP, String::new()));
@@ -126,6 +127,8 @@ async fn record_event(session: &ClusterSession, regarding: InvolvedObject, chang
     let reporter =
         EventReporter { controller: "kraftlet.dev/kubectl", action: "Revoke", instance: "kubectl".to_owned() };
     if let Err(error) = program::write_event(&session.api, &reporter, &event).await {
-        print_note(Severity::Note.label(format_args!("cannot create an Event of the change: {}", error_chain(&error))));
+        print_note(
+            Severity::Note.label(format_args!("cannot create an Event for the change: {}", error_chain(&error))),
+        );
     }
 }

@@ -36,7 +36,7 @@ pub(crate) fn show(access: &ClusterAccess, format: OutputFormat, now: SystemTime
         Some((format!("{pod} does not confirm the list: {}", gap.message), Reason::RevocationNotInForce))
     });
     let table = || {
-        let header = ["PRINCIPAL", "ISSUER", "SERIAL", "ENDS", "REVOKED", "BY", "IN FORCE"];
+        let header = ["PRINCIPAL", "ISSUER", "SERIAL", "EXPIRES", "REVOKED", "BY", "APPLIED"];
         let group_count = listed.iter().filter(|one| one.entry.group.is_some()).count();
         let certificates = pluralize(listed.len() - group_count, "revoked certificate");
         let groups = if group_count == 0 { String::new() } else { format!(", {}", pluralize(group_count, "group")) };
@@ -62,7 +62,7 @@ pub(crate) fn describe(changes: &RevocationList, is_dry_run: bool) -> String {
             (false, false) => "revoked",
         };
         let holder = holder(entry).unwrap_or_else(|| "a certificate that no node has seen".to_owned());
-        format!("{action}: {holder}, {entry}, which ends at {}\n", date(entry.not_after))
+        format!("{action}: {holder}, {entry}, which expires at {}\n", date(entry.not_after))
     };
     changes.entries().map(line).collect()
 }
@@ -72,7 +72,7 @@ fn holder(entry: &Revocation) -> Option<String> {
     let principal = entry.subject.as_ref().map(|subject| format!("User:{subject}"));
     let Some(group) = &entry.group else { return principal };
     let holder = group.pod.as_ref().map(|pod| format!("pod {pod}")).or(principal)?;
-    Some(format!("all issued to {holder} until {}", date(group.issued_until)))
+    Some(format!("all certificates issued to {holder} until {}", date(group.issued_until)))
 }
 
 fn listed<'a>(access: &'a ClusterAccess, entry: &'a Revocation) -> ListedRevocation<'a> {

@@ -35,43 +35,46 @@ use crate::{agent_api, cluster, on_call, pki, session};
   kubectl kraftlet revoke --namespace prod --list
   kubectl kraftlet revoke --namespace prod --serial 5f3a91c2d4e6b708 --undo
 
-When a node has confirmed, it serves no further request of the certificate, also on open connections. The list is \
-in the ConfigMap kraftlet-state, so a node that is down gets it when it starts. An entry ends when its certificate \
-expires. A node first gets a new certificate. Only nodes with reload: engine can refuse certificates.
-Required permissions: list pods; get and create pods/portforward; get, create and patch configmaps; for the record \
-of the change, create events; with --pod of an application, get that pod and forward its port.
-Exit codes: 0 in force on every node; 1 not confirmed by every node, or may succeed if tried again; 2 a person must \
-change something; 64 wrong usage.")]
+Once a node has confirmed a revocation, it serves no more requests made with that certificate, even on open \
+connections. The list is stored in the ConfigMap kraftlet-state, so a node that is down gets it when it starts. An \
+entry expires together with its certificate. Before a node's own certificate is revoked, the node gets a new one. \
+Only nodes with reload: engine can reject revoked certificates.
+Required permissions: list pods; get and create pods/portforward; get, create and patch configmaps; to record the \
+change, create events; if --pod names an application's pod, get that pod and forward its port.
+Exit codes: 0 applied on every node; 1 not confirmed by every node, or may succeed if tried again; 2 manual action \
+is required; 64 wrong usage.")]
 #[command(group = ArgGroup::new("target").required(true).args(["serial", "file", "principal", "pod", "list", "restore"]))]
 pub(crate) struct KubectlRevokeArgs {
-    /// The certificates with these serial numbers, in hex
+    /// Revoke the certificates with these serial numbers, in hex
     #[arg(long, value_name = "HEX", value_delimiter = ',')]
     serial: Vec<SerialNumber>,
-    /// The first certificate in this PEM file that is no CA
+    /// Revoke the first certificate in this PEM file that is not a CA certificate
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The certificates with this subject, such as User:CN=shop: all of the signer until now, and others that a node has seen. For a SASL login, prints the steps that end its access
+    /// Revoke the certificates with this subject, such as User:CN=shop: all that the signer has issued so far, and any
+    /// others that a node has seen. For a SASL user, print the steps to remove its access
     #[arg(long)]
     principal: Option<String>,
-    /// The certificates of this node or pod of an application: all of the signer until now, and others that it has used
+    /// Revoke the certificates of this Kafka pod or application pod: all that the signer has issued to it so far, and
+    /// any others that it has used
     #[arg(long, value_name = "[NAMESPACE/]NAME")]
     pod: Option<String>,
-    /// Accept the certificates again
+    /// Undo the revocation, so that the certificates are accepted again
     #[arg(long, conflicts_with_all = ["pod", "list", "restore"])]
     undo: bool,
-    /// Show the revoked certificates, and on how many nodes each is in force
+    /// List the revoked certificates, and how many nodes have applied each revocation
     #[arg(long)]
     list: bool,
-    /// Store again what the nodes or the settings have, after the ConfigMap kraftlet-state was lost
+    /// Restore the revocation list from the nodes or the settings, after the ConfigMap kraftlet-state was lost
     #[arg(long, conflicts_with_all = ["dry_run", "accept_unknown", "output"])]
     restore: bool,
     /// Output format of --list
     #[arg(short, long, value_enum, conflicts_with_all = ["serial", "file", "principal", "pod"])]
     output: Option<OutputFormat>,
-    /// Only show the certificates
+    /// Only show the certificates, and change nothing
     #[arg(long, conflicts_with = "list")]
     dry_run: bool,
-    /// Revoke a certificate that may be the present one of a node whose agent does not respond
+    /// Revoke a certificate even if it may be the current certificate of a node whose agent does not respond
     #[arg(long, conflicts_with_all = ["undo", "list"])]
     accept_unknown: bool,
     /// How long to wait for the confirmations
@@ -154,7 +157,11 @@ fn read_leaf(path: &Path) -> Result<PresentedCertificate, CommandError> {
     let certificates = cluster::read_file(path).and_then(|bytes| pki::parse_pem(&bytes));
     let certificates = certificates.map_err(|error| CommandError::invalid_input(error.context(path.display())))?;
     let leaf = certificates.iter().find(|certificate| !certificate.is_ca()).ok_or_else(|| {
-        let message = format!("{} has only CAs; want a leaf, or remove the CA from the truststores", path.display());
+        let message = format!(
+            "{} contains only CA certificates: pass a client or node certificate, or remove the CA from the \
+             truststores",
+            path.display()
+        );
         CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message)
     })?;
     Ok(PresentedCertificate::of(leaf))
@@ -266,8 +273,12 @@ async fn replace_node_certificates(
     }
     access.nodes = collect_revocations(session, &session.pods, args.orders.port).await;
     if let Some((pod, name)) = access.to_replace(changes, args.accept_unknown).map_err(reported)?.first() {
-        let problem = format!("the source of certificate {name} still gives {pod} the same one, so nothing is revoked");
-        let message = format!("{problem}; replace it there, and then revoke the old one with --serial or --file");
+        let problem = format!(
+            "the source of certificate {name} still provides the same certificate to {pod}, so nothing was revoked"
+        );
+        let message = format!(
+            "{problem}; replace the certificate at its source, and then revoke the old one with --serial or --file"
+        );
         return Err(CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message));
     }
     Ok(String::new())
@@ -280,8 +291,8 @@ async fn send_and_confirm(
 ) -> Result<CommandOutput, CommandError> {
     // A pod that was created since the command began may have mounted the ConfigMap before the change.
     let pods = session.list_pods().await;
-    let pods =
-        pods.map_err(|error| session.access.api_failure("the change is stored, but cannot list pods", &error))?;
+    let pods = pods
+        .map_err(|error| session.access.api_failure("the change is stored, but the pods cannot be listed", &error))?;
     let changes = Arc::new(changes);
     let deadline = Instant::now() + args.timeout;
     let send = |agent| send_to_agent(agent, Arc::clone(&changes), deadline);
@@ -293,7 +304,7 @@ async fn send_and_confirm(
             Ok(_) if args.undo => text.push_str(&format!("{pod}: accepts it again\n")),
             Ok(ended) => {
                 let ended = usize::try_from(ended).unwrap_or(usize::MAX);
-                text.push_str(&format!("{pod}: in force, {} ended\n", pluralize(ended, "connection")));
+                text.push_str(&format!("{pod}: applied, {} closed\n", pluralize(ended, "connection")));
                 total = ended.saturating_add(total);
             }
             Err(gap) => errors.push(not_confirmed(&pod, &gap)),
@@ -303,7 +314,7 @@ async fn send_and_confirm(
     if args.undo {
         text.push_str(&format!("accepted again on {confirmed}\n"));
     } else {
-        text.push_str(&format!("in force on {confirmed}, {} ended\n", pluralize(total, "connection")));
+        text.push_str(&format!("applied on {confirmed}, {} closed\n", pluralize(total, "connection")));
     }
     let notes = vec![
         Severity::Note

@@ -42,15 +42,21 @@ pub(super) async fn refusal(session: &ClusterSession, name: &str) -> Option<Comm
         steps.extend(scram.map(|one| format!("{tool} configs --alter --user {user} --delete-config {one}")));
     }
     if mechanisms.iter().any(|one| !one.is_scram()) {
-        steps
-            .push("   Remove a PLAIN user from its JAAS line, and an OAuth or Kerberos user at its issuer.".to_owned());
+        steps.push(
+            "   Remove a PLAIN user from the JAAS configuration, and an OAuth or Kerberos user at its issuer."
+                .to_owned(),
+        );
     }
 
     steps.push("2. Remove its permissions, so that Kafka denies its requests on open connections.".to_owned());
     steps.extend(has_entry.then(|| format!("   Remove the entry with `principal: {principal}` from clients.allow.")));
     steps.push("   List the ACLs that remain, and delete them with `acls --remove`.".to_owned());
     steps.push(format!("{tool} acls --list --principal User:{user}"));
-    steps.push("   If it needs no ACL of its own, close all connections with a rolling restart.".to_owned());
-    let message = format!("{principal} is no certificate's subject, so nothing is revoked: end a login in two steps");
+    steps.push(
+        "   If it has access without an ACL of its own, close all connections with a rolling restart.".to_owned(),
+    );
+    let message = format!(
+        "{principal} is not a certificate subject, so nothing was revoked: remove a SASL user's access in two steps"
+    );
     Some(CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message).with_notes(steps))
 }

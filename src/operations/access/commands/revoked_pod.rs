@@ -37,7 +37,7 @@ pub(crate) async fn observe(
         Ok(addresses) => target.addresses = addresses,
         Err(_) if target.has_sidecar => {}
         Err(problem) => {
-            let message = format!("pod {name} {problem}; want --principal, --serial or --file");
+            let message = format!("pod {name} {problem}: use --principal, --serial or --file instead");
             return Err(CommandError::new(Exit::ActionRequired, Reason::RevocationRefused, message));
         }
     }
@@ -62,7 +62,7 @@ fn own_addresses(pod: &Value) -> Result<Vec<IpAddr>, &'static str> {
         return Err("shares the address of its machine");
     }
     if matches!(pod.pointer("/status/phase").and_then(Value::as_str), Some("Succeeded" | "Failed")) {
-        return Err("has ended, and another may have its address");
+        return Err("has terminated, and another pod may have its address");
     }
     Ok(list(pod.get("status"), "podIPs").iter().filter_map(|entry| text(entry, "ip")?.parse().ok()).collect())
 }

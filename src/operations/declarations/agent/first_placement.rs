@@ -64,7 +64,8 @@ impl FirstPlacement {
         match self {
             Self::NotBegun => Err(RoundEnd::NotReady),
             Self::Waiting { missing, .. } => Err(RoundEnd::Waits(format!(
-                "the first topics are placed when all brokers serve, or after {} minutes. These brokers do not serve yet: {}",
+                "the first topics are created when all brokers are serving, or after {} minutes. These brokers are \
+                 not serving yet: {}",
                 MAX_WAIT.as_secs() / 60,
                 Vec::from_iter(missing.iter().take(MAX_NAMED_BROKERS).map(NodeId::to_string)).join(", ")
             ))),

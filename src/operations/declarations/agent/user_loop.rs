@@ -83,7 +83,7 @@ async fn watch_controller(context: &SidecarContext) {
         } else if Instant::now() >= loss_check.due_at
             && let Err(RoundEnd::Waits(cause)) = loss_check.run_on_controller().await
         {
-            tracing::warn!("cannot compare the SCRAM logins of this controller with those of a broker: {cause}");
+            tracing::warn!("cannot compare this controller's SCRAM credentials with a broker's: {cause}");
             loss_check.due_at = Instant::now() + CHECK_INTERVAL;
         }
         sleep(READ_INTERVAL).await;
@@ -92,7 +92,7 @@ async fn watch_controller(context: &SidecarContext) {
 
 fn read_users(folder: &Path) -> Result<MountedUsers, String> {
     // The error has the name of a user.
-    let files = cluster::read_folder(folder).map_err(|_| "the folder has an entry that is no readable file")?;
+    let files = cluster::read_folder(folder).map_err(|_| "the folder has an entry that is not a readable file")?;
     let named = files.iter().filter_map(|(path, bytes)| Some((path.file_name()?.to_str()?, bytes.as_slice())));
     MountedUsers::new(&Vec::from_iter(named))
 }
@@ -145,7 +145,7 @@ impl UserRounds<'_> {
         mounted: &Result<MountedUsers, String>,
     ) -> Result<RoundReport, RoundEnd> {
         if settings.mechanisms.is_empty() {
-            return Err(RoundEnd::Waits("no listener has SCRAM".to_owned()));
+            return Err(RoundEnd::Waits("no listener uses SCRAM".to_owned()));
         }
         let logins = self.protected_logins(connection).await?;
         let mounted = mounted.as_ref().map_err(|cause| RoundEnd::Waits(cause.clone()))?;

@@ -82,7 +82,11 @@ struct FailureLog {
 pub(crate) async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<RebalanceOrder>) {
     if !context.channels.roles.is_broker() || context.inputs.is_none() {
         while let Some(RebalanceOrder { progress, .. }) = orders.recv().await {
-            progress.report(OrderState::Refused, Reason::RebalanceBlocked, "the node is not a broker, or is attached");
+            progress.report(
+                OrderState::Refused,
+                Reason::RebalanceBlocked,
+                "the node is not a broker, or runs in attach mode",
+            );
         }
         return pending().await;
     }
@@ -261,7 +265,7 @@ impl BrokerDrain {
             return None;
         }
         let left = self.remaining.map(|replicas| self.progress.describe(replicas, bytes, at));
-        let left = left.as_deref().unwrap_or("its replicas are left to move");
+        let left = left.as_deref().unwrap_or("its replicas still have to be moved");
         let message = format!("broker {broker} is being removed; {left}");
         let is_skipping_long = self.skipping_since.is_some_and(|since| at.duration_since(since) >= MAX_SKIP_TIME);
         let is_blocked = self.failures >= MAX_FAILURES || is_skipping_long;
@@ -405,7 +409,7 @@ mod tests {
         let mut drain = BrokerDrain { failures: MAX_FAILURES - 1, ..BrokerDrain::default() };
         let error = ConnectionError::Dial(DialError::ConnectTimedOut { address: "kafka-4:9091".to_owned() });
         let found = drain.record(&publisher, node(4), Err(error), None, Instant::now()).unwrap();
-        let message = "broker 4 is being removed; its replicas are left to move: ";
+        let message = "broker 4 is being removed; its replicas still have to be moved: ";
         assert_eq!(found.reason.as_str(), "BrokerDrainBlocked");
         assert!(found.message.as_str().starts_with(message), "{}", found.message.as_str());
     }

@@ -50,7 +50,10 @@ impl ReplicaMover {
         let listed = connection.describe_cluster().await?;
         let racks = racks(&self.context, &listed)?;
         if factor > racks.len() {
-            return Err(FactorError::Refused(format!("{factor} replicas need more than {} brokers", racks.len())));
+            return Err(FactorError::Refused(format!(
+                "{factor} replicas need more than the {} brokers that the cluster has",
+                racks.len()
+            )));
         }
 
         let ongoing = connection.list_reassignments(&|topic, _, _| topic == order.topic).await?;
@@ -63,7 +66,8 @@ impl ReplicaMover {
         let remaining = plan.remaining();
 
         if plan.has_surplus && order.mode == FactorMode::Raise {
-            let advice = format!("a factor of {factor} deletes replicas: run the command again with --confirm");
+            let advice =
+                format!("a replication factor of {factor} deletes replicas: run the command again with --confirm");
             return Err(FactorError::Refused(advice));
         }
         check_minimum(&mut connection, &order.topic, &plan.additions).await?;
@@ -128,14 +132,18 @@ async fn check_minimum(
     }
     Err(FactorError::Refused(format!(
         "with {MIN_INSYNC_REPLICAS} {minimum}, writes would fail until the new replicas are in sync. Declare \
-         {MIN_INSYNC_REPLICAS}: {present} for the topic first, and remove that afterwards"
+         {MIN_INSYNC_REPLICAS}: {present} for the topic first, and remove that config afterwards"
     )))
 }
 
 /// An agent with older settings could undo the changes of the others.
 async fn declared_factor(context: &SidecarContext, topic: &str) -> Result<usize, FactorError> {
-    let topics =
-        context.state.topics.borrow().clone().ok_or(FactorError::Failed("the settings are refused".to_owned()))?;
+    let topics = context
+        .state
+        .topics
+        .borrow()
+        .clone()
+        .ok_or(FactorError::Failed("the agent refuses its settings".to_owned()))?;
     let brokers = context.controllers().node_config.brokers.clone();
     let revisions =
         peer_snapshots(context, &brokers, |_, snapshot| snapshot?.declarations.get("topics")?.revision).await;

@@ -54,7 +54,7 @@ pub(crate) async fn execute(context: &SidecarContext, order: FeatureUpgrade) -> 
         FeatureUpgrade::Check => upgrade(context, &nodes, leader, false).await,
         FeatureUpgrade::Finalize => upgrade(context, &nodes, leader, true).await,
         FeatureUpgrade::Unblock | FeatureUpgrade::DynamicQuorum if context.inputs.is_none() => {
-            Ok(blocked("the node is attached; change the quorum with the tool that configures it".to_owned()))
+            Ok(blocked("the node runs in attach mode; change the quorum with the tool that configures it".to_owned()))
         }
         FeatureUpgrade::Unblock => unblock(context, leader).await,
         FeatureUpgrade::DynamicQuorum => make_quorum_dynamic(context, &nodes, leader).await,
@@ -171,7 +171,7 @@ fn is_unsupported(error: &ConnectionError) -> bool {
 fn check_settings(release: KafkaVersion, levels: &[(&str, i16)]) -> Option<OrderResult> {
     let (_, level) = levels.iter().find(|(name, _)| *name == "metadata.version")?;
     let wanted = MetadataVersion::from_level(*level);
-    let next = "set the release of the image, then run kubectl kraftlet restart";
+    let next = "set kafkaVersion to the image's version, then run kubectl kraftlet restart";
     let message = format!("{wanted} needs a newer kafkaVersion than {release} in the settings: {next}");
     release.is_too_old_for(wanted).then_some(blocked(message))
 }
@@ -206,8 +206,10 @@ pub fn evaluate_feature_upgrade(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'sta
     }
     if !newest.is_known() {
         let next = "upgrade kraftlet first, or use /run/kraftlet/kafka features upgrade --release-version";
-        let message =
-            format!("{present}; the nodes support level {newest}, whose features kraftlet does not know: {next}");
+        let message = format!(
+            "{present}; the nodes support level {newest}, whose features are unknown to this kraftlet release: \
+             {next}"
+        );
         return (Vec::new(), blocked(message));
     }
     let mut levels = default_levels(newest);
@@ -225,13 +227,14 @@ pub fn evaluate_feature_upgrade(nodes: &[(String, NodeFeatures)]) -> (Vec<(&'sta
 /// The result if the quorum is dynamic or cannot be; `None` if `kraft.version` must be raised.
 fn evaluate_quorum(nodes: &[(String, NodeFeatures)], is_dynamic: bool) -> Option<OrderResult> {
     if is_dynamic {
-        let message = "the quorum is dynamic; the settings need quorum: {type: dynamic} and formed: true; after this \
-                       change, run kubectl kraftlet restart --only-pending";
+        let message = "the quorum is dynamic; set quorum: {type: dynamic} and formed: true in the settings, and then \
+            run kubectl kraftlet restart --only-pending";
         return Some((OrderState::Done, Reason::QuorumDynamic, message.to_owned()));
     }
     // Kafka does not check this. Releases before 3.9 could not read the metadata any more.
     let is_old = MetadataVersion::from_level(finalized(nodes, "metadata.version")) < KRAFT_VERSION_SINCE;
-    let message = format!("a dynamic quorum needs metadata.version {KRAFT_VERSION_SINCE} or newer; first finalize it");
+    let message =
+        format!("a dynamic quorum needs metadata.version {KRAFT_VERSION_SINCE} or newer; finalize the upgrade first");
     let refusal = check_releases(nodes, DYNAMIC_QUORUM_SINCE, "a dynamic quorum needs Kafka 4.1 or newer");
     refusal.or(is_old.then_some(blocked(message)))
 }
@@ -287,8 +290,8 @@ mod tests {
         check(&[(30, 30), (30, 30)], &[], (OrderState::Done, complete));
         check(&[(33, 30), (30, 30), (30, 30)], &[], (OrderState::Refused, blocked));
         check(&[(33, 30), (33, 30)], &upgrade, (OrderState::Done, &possible));
-        let unknown = "metadata.version is 4.4-IV2; the nodes support level 34, whose features kraftlet does not know: \
-                       upgrade kraftlet first, or use /run/kraftlet/kafka features upgrade --release-version";
+        let unknown = "metadata.version is 4.4-IV2; the nodes support level 34, whose features are unknown to this \
+            kraftlet release: upgrade kraftlet first, or use /run/kraftlet/kafka features upgrade --release-version";
         check(&[(34, 33), (34, 33)], &[], (OrderState::Refused, unknown));
         // One node does not show the new level yet.
         check(&[(33, 33), (33, 30)], &upgrade, (OrderState::Done, &possible));

@@ -45,7 +45,7 @@ pub(crate) fn min_isr_change(reports: &MinIsrReports, tool: &ConfigTool) -> Opti
     let Some(stored) = stored else { return unknown("the leader of the quorum has not reported its value") };
     let brokers: Vec<_> = reports.by_node.iter().filter(|(_, configs)| is_broker(configs)).collect();
     if brokers.is_empty() {
-        return unknown("this agent cannot query the brokers; send the order to the agent of a broker");
+        return unknown("this agent cannot query the brokers; send the request to the agent of a broker");
     }
     for (node_id, configs) in brokers {
         let in_use = synonyms(configs, MIN_INSYNC_REPLICAS).next();

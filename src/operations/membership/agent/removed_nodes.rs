@@ -58,16 +58,16 @@ pub(crate) async fn release_controllers(
     for one in find_removed(context, &mut connection).await?.iter().filter(|one| can_unregister || !is_released(one)) {
         let (node_id, (_, port)) = (one.node_id, host_and_port(&one.address)?);
         if Instant::now() >= connection.deadline || !(is_released(one) || has_stopped(context, &one.address).await) {
-            found.not_stopped.push(format!("removed controller {node_id} may still run: stop its pod"));
+            found.not_stopped.push(format!("removed controller {node_id} may still be running: stop its pod"));
             continue;
         }
         if can_unregister {
             connection.unregister_controller(node_id).await?;
-            found.released.push(format!("removed controller {node_id} is not registered any more"));
+            found.released.push(format!("removed controller {node_id} is no longer registered"));
         } else {
             let registration = UnlimitedRegistration { node_id, listener_name, host: RELEASED_HOST, port, features };
             connection.register_controller(&registration).await?;
-            found.released.push(format!("removed controller {node_id} does not block an upgrade any more"));
+            found.released.push(format!("removed controller {node_id} no longer blocks an upgrade"));
         }
         found.released_ids.push(node_id);
     }

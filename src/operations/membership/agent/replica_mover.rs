@@ -155,7 +155,8 @@ impl ReplicaMover {
             );
             return Ok((OrderState::Done, Reason::BrokerRebalancing, message));
         }
-        let note = skipped.map(|name| format!(", without partitions that are drained or not in sync, such as {name}"));
+        let note = skipped
+            .map(|name| format!(", except for partitions that are being drained or are not in sync, such as {name}"));
         Ok((
             OrderState::Done,
             Reason::BrokerRebalanced,
@@ -256,7 +257,10 @@ async fn elect_leaders(own: &Endpoint, broker: NodeId) -> Result<OrderResult, Co
     }
     connection.close().await;
     let (reason, message) = match elections.remaining {
-        0 => (Reason::LeadersElected, format!("broker {broker} leads all partitions whose preferred leader it is")),
+        0 => (
+            Reason::LeadersElected,
+            format!("broker {broker} leads all partitions for which it is the preferred leader"),
+        ),
         count => {
             (Reason::LeadersPending, format!("{} left for broker {broker} to lead", pluralize(count, "partition")))
         }

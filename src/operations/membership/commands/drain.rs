@@ -22,16 +22,15 @@ use crate::session::{ClusterArgs, CommandAccess, ObjectName, with_cluster};
   kubectl kraftlet drain --namespace prod events-broker-3 events-broker-4
   kubectl scale statefulset --namespace prod events-broker --replicas 3
 
-The command lowers replicas in the settings, and waits until the nodes have no replicas and no votes \
-left. It does not change the StatefulSet; kubectl kraftlet scale does both. After Ctrl-C, run it again. \
-To keep the nodes, run kubectl kraftlet scale with the present number of pods. Optional brokers \
-(maxReplicas) are drained without a change of the settings, and only until two minutes after the command.
+The command lowers replicas in the settings, and waits until the nodes have no replicas and no votes left. It does \
+not change the StatefulSet; kubectl kraftlet scale does both. After Ctrl-C, run it again. To keep the nodes, run \
+kubectl kraftlet scale with the current number of pods. Optional brokers (maxReplicas) are drained without a change \
+to the settings, and their drain stops two minutes after the command exits.
 
-Required permissions: list pods; get and create pods/portforward; get and patch configmaps; get \
-statefulsets/scale.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Required permissions: list pods; get and create pods/portforward; get and patch configmaps; get statefulsets/scale.
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlDrainArgs {
-    /// The last pods of one StatefulSet
+    /// The pods to drain, which must be the last pods of one StatefulSet
     #[arg(value_name = "POD", required = true)]
     pods: Vec<ObjectName>,
     /// How long to wait for the drain
@@ -44,7 +43,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlDrainArgs) -> Result<(), 
         let named = session.pods_named(&args.pods)?;
         let pods: BTreeSet<PodName> = named.iter().filter_map(|pod| pod.name().parse().ok()).collect();
         let not_last = || {
-            let message = "a StatefulSet removes only its last pods; want all pods from one ordinal to the last one";
+            let message = "a StatefulSet removes only its last pods: list all pods from one ordinal up to the highest";
             CommandError::new(Exit::Usage, Reason::DrainedPodsNotLast, message)
         };
         let (first, flags) = (pods.first().ok_or_else(not_last)?, session.flags.clone());

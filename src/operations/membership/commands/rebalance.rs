@@ -30,17 +30,17 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet rebalance --namespace prod events-3
   kubectl kraftlet rebalance --namespace prod --topic orders # apply its declared replicationFactor
 
-Each selected broker, by default each one, takes replicas from fuller ones until it has its share of every topic, and then becomes the \
-leader of those that it should lead. Without --topic, a partition keeps its \
-number of replicas and of racks. membership.throttleBytesPerSecond in the settings limits the speed. \
-After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
+Each selected broker (by default, every broker) takes replicas from brokers that have more, until it has its share \
+of every topic. It then becomes the leader of the partitions for which it is the preferred leader. Without --topic, \
+each partition keeps its replication factor and its number of racks. membership.throttleBytesPerSecond in the \
+settings limits the speed. After Ctrl-C, only the moves in progress are completed. Run the command again to continue.
 
 Required permissions: list pods; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlRebalanceArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
-    /// Move nothing else, and give this topic the replicationFactor that the settings declare. Repeat it for further topics
+    /// Apply the replicationFactor that the settings declare for this topic, and move nothing else; may be repeated
     #[arg(long = "topic", value_name = "NAME", conflicts_with = "PodSelectionArgs")]
     topics: Vec<String>,
     /// Also lower the replication factor of these topics, which deletes replicas

@@ -32,15 +32,15 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet scale --namespace prod --replicas 5 --rebalance
   kubectl kraftlet scale --namespace prod events-broker --replicas 3 --dry-run
 
-The command changes replicas in the settings and in the StatefulSet. If you keep them in git, change them \
-there too. Within the maxReplicas of a pool, the settings do not change. Pods are removed only when their nodes have no replicas and no votes left. Controllers need a \
-dynamic quorum. After Ctrl-C, run the command again to finish. Meanwhile the agents continue, except with \
-the drain of optional brokers. To keep nodes \
-that were to be removed, run it with the former number.
+The command changes replicas in the settings and in the StatefulSet. If you keep them in git, change them there too. \
+Within the maxReplicas of a pool, the settings do not change. Pods are removed only when their nodes have no \
+replicas and no votes left. Controllers need a dynamic quorum. After Ctrl-C, run the command again to finish. In the \
+meantime the agents continue their work, but stop draining optional brokers. To keep nodes that were about to be \
+removed, run the command with the previous number of replicas.
 
-Required permissions: list pods; get and create pods/portforward; get and patch configmaps and \
-statefulsets/scale; with Helm 4, also get and patch statefulsets.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Required permissions: list pods; get and create pods/portforward; get and patch configmaps and statefulsets/scale; \
+with Helm 4, also get and patch statefulsets.
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlScaleArgs {
     /// The StatefulSet; needed if the cluster has several
     #[arg(value_name = "STATEFULSET", value_parser = ObjectName::parse_stateful_set)]
@@ -85,8 +85,8 @@ pub(crate) struct PoolScaling {
     replicas: u32,
 }
 
-const IF_NEVER_RUN: &str =
-    "if it has never run, annotate the StatefulSet with kraftlet.dev/accept=NodeNotDrained, and use kubectl scale";
+const IF_NEVER_RUN: &str = "if the node has never run, annotate the StatefulSet with \
+    kraftlet.dev/accept=NodeNotDrained, and use kubectl scale";
 
 pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlScaleArgs) -> Result<(), CommandError> {
     with_cluster(cluster, CommandAccess::Change, async |session| {
@@ -227,7 +227,7 @@ impl PoolScaling {
     async fn check_pods(&self) -> Result<Vec<ClusterPod>, StepError> {
         let present = self.read_scale().await?.spec.replicas;
         if present != self.replicas {
-            return Err(self.progress.change_undone(&format!("its replicas are {present}, not {}", self.replicas)));
+            return Err(self.progress.change_undone(&format!("it has {present} replicas, expected {}", self.replicas)));
         }
 
         let mut pods = self.session.list_pods().await?;

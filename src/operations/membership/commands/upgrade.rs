@@ -23,24 +23,25 @@ use crate::session::{ClusterArgs, ClusterSession, CommandAccess, OrdersPortArgs,
   kubectl kraftlet upgrade --namespace prod --unblock    # if a removed controller blocks it
   kubectl kraftlet upgrade --namespace prod --dynamic-quorum
 
-Kafka uses new features only after --finalize. It can never return to an older release then. \
-The voters of a dynamic quorum follow the settings. It needs Kafka 4.1, and can never be static again.
+Kafka uses new features only after --finalize. After that, the cluster can never be downgraded to an older release. \
+The voters of a dynamic quorum follow the settings. A dynamic quorum needs Kafka 4.1 or newer, and can never be made \
+static again.
 Required permissions: list pods; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlUpgradeArgs {
     /// Finalize the features of the release that all nodes run
     #[arg(long, group = "change")]
     finalize: bool,
-    /// Keep controllers that were removed and have stopped from blocking --finalize
+    /// Prevent removed, stopped controllers from blocking --finalize
     #[arg(long, group = "change")]
     unblock: bool,
     /// Change a static quorum into a dynamic one
     #[arg(long, group = "change")]
     dynamic_quorum: bool,
-    /// For how long every node must have been healthy before --finalize
+    /// How long every node must have been healthy before --finalize
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = on_call::parse_timeout)]
     healthy_for: Duration,
-    /// Do not ask for a confirmation
+    /// Do not prompt for confirmation
     #[arg(long, requires = "change")]
     yes: bool,
     #[command(flatten)]
@@ -70,7 +71,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlUpgradeArgs) -> Result<()
                 "After this, cluster {name} in {namespace} can never {effect}. Type yes to continue: "
             );
             if !is_confirmed().await {
-                let message = "nothing was changed; want the answer yes, or --yes";
+                let message = "nothing was changed: to continue, answer yes or pass --yes";
                 return Err(CommandError::new(Exit::ActionRequired, Reason::UpgradeNotConfirmed, message));
             }
         }
@@ -90,7 +91,11 @@ async fn check_healthy(session: &ClusterSession, wanted: Duration) -> Result<(),
     for (SelectedAgent { name: pod, .. }, status) in session.fetch_statuses(&session.pods).await {
         let found = status.as_ref().map(healthy_for).unwrap_or_default();
         if found < wanted {
-            let message = format!("{pod} has been healthy for {}; want {} (--healthy-for)", span(found), span(wanted));
+            let message = format!(
+                "{pod} has been healthy for {}, expected at least {} (--healthy-for)",
+                span(found),
+                span(wanted)
+            );
             return Err(CommandError::new(Exit::Retryable, Reason::FeatureUpgradeTooEarly, message));
         }
     }
