@@ -1,4 +1,4 @@
-# The annotations keep Helm, Argo CD and Flux from deleting a namespace with its CAs. The first release had them in this one.
+# The annotations keep Helm, Argo CD and Flux from deleting a namespace with its CAs. The first release kept the CAs in this namespace.
 apiVersion: v1
 kind: Namespace
 metadata:

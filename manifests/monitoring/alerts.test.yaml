@@ -157,7 +157,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
         summary: The controllers of events have lost their majority
-        description: 1 nodes of events in kafka find too few controllers to elect a leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers with their existing disks.
+        description: 1 nodes of events in kafka can reach too few controllers to elect a leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers with their existing disks.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletquorummajoritylost
 - name: Kubernetes holds the pods of all brokers as not ready, and their agents are ready
@@ -208,8 +208,8 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
-        summary: Brokers of events take no new connections
-        description: 2 brokers of events in kafka have a listener that does not respond. Clients that start or reconnect cannot use their partitions.
+        summary: Brokers of events accept no new connections
+        description: 2 brokers of events in kafka have a listener that does not respond. Clients that start or reconnect cannot use the partitions on those brokers.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletbrokerstakenoconnections
 - name: the machines of all controllers are down
@@ -421,7 +421,7 @@ tests:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", certificate: node, severity: warning}
       exp_annotations:
         summary: The renewal of a certificate of events-0 has failed 5 times
-        description: Certificate node of events-0 in kafka could not be renewed in 5 consecutive attempts. The leaf in use is still valid.
+        description: Certificate node of events-0 in kafka could not be renewed in 5 consecutive attempts. The certificate in use is still valid.
         runbook: kraftlet status --pod-name events-0
         runbook_url: docs/runbooks.md#kraftletrenewalfailing
   - {alertname: KraftletLeafExpiresSoon, eval_time: 17h}
@@ -431,8 +431,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", certificate: node, severity: warning}
       exp_annotations:
-        summary: A leaf that events-0 uses expires in 4h 0m 0s
-        description: The renewal of certificate node of events-0 in kafka is overdue. In 4h 0m 0s a TLS channel has no valid leaf.
+        summary: A certificate that events-0 uses expires in 4h 0m 0s
+        description: The renewal of certificate node of events-0 in kafka is overdue. In 4h 0m 0s a TLS channel will have no valid certificate.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletleafexpiressoon
   - alertname: KraftletLeafExpiresSoon
@@ -440,8 +440,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", certificate: node, severity: critical}
       exp_annotations:
-        summary: A leaf that events-0 uses expires in 1h 0m 0s
-        description: The renewal of certificate node of events-0 in kafka is overdue. In 1h 0m 0s a TLS channel has no valid leaf.
+        summary: A certificate that events-0 uses expires in 1h 0m 0s
+        description: The renewal of certificate node of events-0 in kafka is overdue. In 1h 0m 0s a TLS channel will have no valid certificate.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletleafexpiressoon
   - {alertname: KraftletLeafExpired, eval_time: 23h}
@@ -451,8 +451,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", certificate: node, severity: critical}
       exp_annotations:
-        summary: events-0 uses an expired leaf
-        description: A TLS channel of events-0 in kafka uses a leaf of certificate node that expired 10m 0s ago. Open connections continue to work, but new connections fail.
+        summary: events-0 uses an expired certificate
+        description: A TLS channel of events-0 in kafka uses a version of certificate node that expired 10m 0s ago. Open connections continue to work, but new connections fail.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletleafexpired
   - {alertname: KraftletLeafExpired, eval_time: 1d30m}
@@ -472,8 +472,8 @@ tests:
     exp_alerts:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-1, instance: "events-1:9640", certificate: node, severity: warning}
       exp_annotations:
-        summary: A leaf that events-1 uses expires in 12d 23h 30m 0s
-        description: The renewal of certificate node of events-1 in kafka is overdue. In 12d 23h 30m 0s a TLS channel has no valid leaf.
+        summary: A certificate that events-1 uses expires in 12d 23h 30m 0s
+        description: The renewal of certificate node of events-1 in kafka is overdue. In 12d 23h 30m 0s a TLS channel will have no valid certificate.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletleafexpiressoon
 - name: a channel that cannot be reloaded raises only the alert for the restart
@@ -499,7 +499,7 @@ tests:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-1, instance: "events-1:9640", certificate: node, severity: critical}
       exp_annotations:
         summary: Kafka in events-1 must be restarted within 1d 23h 51m 0s
-        description: A TLS channel of events-1 in kafka cannot reload certificate node, and the leaf that it uses expires in 1d 23h 51m 0s. Restart the pods before that, one at a time.
+        description: A TLS channel of events-1 in kafka cannot reload certificate node, and the certificate that it uses expires in 1d 23h 51m 0s. Restart the pods before then, one at a time.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletrestartneeded
   - alertname: KraftletRestartNeeded
@@ -508,13 +508,13 @@ tests:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-1, instance: "events-1:9640", certificate: node, severity: critical}
       exp_annotations:
         summary: Kafka in events-1 must be restarted within 1d 23h 30m 0s
-        description: A TLS channel of events-1 in kafka cannot reload certificate node, and the leaf that it uses expires in 1d 23h 30m 0s. Restart the pods before that, one at a time.
+        description: A TLS channel of events-1 in kafka cannot reload certificate node, and the certificate that it uses expires in 1d 23h 30m 0s. Restart the pods before then, one at a time.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletrestartneeded
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", certificate: node, severity: warning}
       exp_annotations:
         summary: Kafka in events-0 must be restarted within 9d 23h 30m 0s
-        description: A TLS channel of events-0 in kafka cannot reload certificate node, and the leaf that it uses expires in 9d 23h 30m 0s. Restart the pods before that, one at a time.
+        description: A TLS channel of events-0 in kafka cannot reload certificate node, and the certificate that it uses expires in 9d 23h 30m 0s. Restart the pods before then, one at a time.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletrestartneeded
   - {alertname: KraftletLeafExpiresSoon, eval_time: 30m}
@@ -533,7 +533,7 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, reason: OldCaInUse, severity: warning}
       exp_annotations:
-        summary: The CA rotation of events makes no progress
+        summary: The CA rotation of events is not making progress
         description: 2 nodes of events in kafka have been in the same stage of a CA rotation for too long (OldCaInUse). Connections still work, because both CAs are trusted.
         runbook: kraftlet status --all
         runbook_url: docs/runbooks.md#kraftletcarotationstalled
@@ -564,8 +564,8 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
-        summary: Certificates of clients of events expire soon
-        description: Clients of events in kafka use certificates near or after their end. After it, their next connection fails. Restart the pods that doctor names, and give other clients new certificates.
+        summary: Client certificates of events expire soon
+        description: Clients of events in kafka use certificates that expire soon or have expired. A client with an expired certificate cannot reconnect. Restart the pods that doctor lists, and give other clients new certificates.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletclientcertificatesexpiring
   - alertname: KraftletRevocationsIncomplete
@@ -589,7 +589,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
         summary: A changed property of events is not applied
-        description: 1 nodes of events in kafka use another value than the settings. A shorter retention may wait for its approval.
+        description: 1 nodes of events in kafka use a value that differs from the settings. A shorter retention may be waiting for approval.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 - name: a declaration stays unapplied
@@ -605,8 +605,8 @@ tests:
       exp_annotations:
         summary: A declared topic or user of events is not applied
         description: >-
-          events in kafka differs from its declared topics or SCRAM users. A topic may keep its records for another time than
-          declared, and a client may be unable to log in. A change may wait for its approval.
+          events in kafka differs from its declared topics or SCRAM users. A topic's retention may differ from the declared retention,
+          and a client may be unable to log in. A change may be waiting for approval.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
 - name: one pod is not restarted for a day
@@ -621,8 +621,8 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
-        summary: Changed settings of events have waited a day for a restart
-        description: 1 nodes of events in kafka still run with former settings.
+        summary: Changed settings of events have been waiting a day for a restart
+        description: 1 nodes of events in kafka still run with outdated settings.
         runbook: kubectl kraftlet status
         runbook_url: docs/runbooks.md#kraftletrestartpending
   - {alertname: KraftletRestartPending, eval_time: 24h20m}
@@ -652,7 +652,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
         summary: The controllers of events have lost their majority
-        description: 3 nodes of events in kafka find too few controllers to elect a leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers with their existing disks.
+        description: 3 nodes of events in kafka can reach too few controllers to elect a leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers with their existing disks.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletquorummajoritylost
   - {alertname: KraftletQuorumLeaderless, eval_time: 30m}
@@ -675,7 +675,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
         summary: The controllers of events have no leader
-        description: 3 nodes of events in kafka find enough controllers to elect a leader, but no leader. The controllers cannot communicate with each other, for example because their leaves are expired or not trusted.
+        description: 3 nodes of events in kafka can reach enough controllers to elect a leader, but there is no leader. The controllers cannot communicate with each other, for example because their certificates are expired or not trusted.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletquorumleaderless
   - {alertname: KraftletQuorumMajorityLost, eval_time: 30m}
@@ -693,7 +693,7 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
-        summary: The controllers of events commit no records
+        summary: The controllers of events are not committing records
         description: 3 nodes of events in kafka find a leader whose high watermark does not advance, although Kafka writes two metadata records a second.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletquorumwedged
@@ -770,7 +770,7 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: kafka, kafka_cluster: events, voter: "2", severity: warning}
       exp_annotations:
-        summary: Voter 2 of events does not fetch from the leader
+        summary: Voter 2 of events is not fetching from the leader
         description: The leader of events in kafka received the last fetch request from voter 2 30m 30s ago. The quorum still tolerates the failure of another voter.
         runbook: kraftlet status --all
         runbook_url: docs/runbooks.md#kraftletvoternotfetching
@@ -805,7 +805,7 @@ tests:
     exp_alerts:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", state: LostIdentity, severity: critical}
       exp_annotations:
-        summary: events-0 has a different directory id than the voter
+        summary: events-0 has a directory id that does not match its voter entry
         description: For 5 minutes, the quorum of events in kafka has had events-0 as a voter with a directory id that is not on its disk, because the disk was replaced. The controller cannot vote until the old voter is removed and the controller has joined again.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletcontrollerdirectoryidmismatch
@@ -901,7 +901,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, reason: ListenerNotVerified, severity: warning}
       exp_annotations:
         summary: ListenerNotVerified in events
-        description: 2 nodes of events in kafka report the condition ListenerNotVerified, which affects the service now. The command of the runbook shows its details and a remedy.
+        description: 2 nodes of events in kafka report the condition ListenerNotVerified, which affects the service now. Run the runbook's command to see the details and a fix.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletconditionaffectsservice
 - name: lost metadata is critical
@@ -918,7 +918,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, reason: MetadataLost, severity: critical}
       exp_annotations:
         summary: MetadataLost in events
-        description: 3 nodes of events in kafka report the condition MetadataLost, which affects the service now. The command of the runbook shows its details and a remedy.
+        description: 3 nodes of events in kafka report the condition MetadataLost, which affects the service now. Run the runbook's command to see the details and a fix.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletconditionaffectsservice
 - name: a disk fills up, with one alert at a time
@@ -934,7 +934,7 @@ tests:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", log_dir: /var/lib/kafka/data, severity: warning}
       exp_annotations:
         summary: A disk of events-0 has 14.2% free
-        description: The disk of log directory /var/lib/kafka/data of events-0 in kafka is nearly full. Kafka ends when the disk with its metadata log is full. Enlarge the volume, or shorten the retention of topics.
+        description: The disk of log directory /var/lib/kafka/data of events-0 in kafka is nearly full. Kafka exits when the disk with its metadata log is full. Expand the volume, or shorten the retention of topics.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletlogdirnearlyfull
   - alertname: KraftletLogDirNearlyFull
@@ -943,7 +943,7 @@ tests:
     - exp_labels: {job: kraftlet, namespace: kafka, kafka_cluster: events, pod: events-0, instance: "events-0:9640", log_dir: /var/lib/kafka/data, severity: critical}
       exp_annotations:
         summary: A disk of events-0 has 2.8% free
-        description: The disk of log directory /var/lib/kafka/data of events-0 in kafka is nearly full. Kafka ends when the disk with its metadata log is full. Enlarge the volume, or shorten the retention of topics.
+        description: The disk of log directory /var/lib/kafka/data of events-0 in kafka is nearly full. Kafka exits when the disk with its metadata log is full. Expand the volume, or shorten the retention of topics.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletlogdirnearlyfull
 - name: one replica of the webhook is enough, until no pod is left
@@ -974,7 +974,7 @@ tests:
     - exp_labels: {reason: SettingsMissing, severity: warning}
       exp_annotations:
         summary: The kraftlet webhook refuses pods with SettingsMissing
-        description: The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
+        description: The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The webhook's log shows the affected namespace.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
 - name: a single refused change is no alert, but one that is repeated every ten minutes is
@@ -989,7 +989,7 @@ tests:
     - exp_labels: {reason: NodeNotDrained, severity: warning}
       exp_annotations:
         summary: The kraftlet webhook refuses a change with NodeNotDrained
-        description: The webhook has refused settings or a StatefulSet for 30 minutes. A commit does not arrive. The log of the webhook has its namespace.
+        description: The webhook has refused settings or a StatefulSet for 30 minutes. A change is not being applied. The webhook's log shows the affected namespace.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookrefuseschanges
 - name: one pod is refused by both replicas in turn, and another one only for ten minutes
@@ -1006,7 +1006,7 @@ tests:
     - exp_labels: {pod_namespace: kafka, pod_name: events-0, severity: warning}
       exp_annotations:
         summary: The eviction or the update of events-0 in kafka is blocked
-        description: The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update does not finish.
+        description: The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update cannot finish.
         runbook: kubectl kraftlet doctor --namespace kafka
         runbook_url: docs/runbooks.md#kraftletdisruptionblocked
 - name: reviews become slow
@@ -1040,7 +1040,7 @@ tests:
     - exp_labels: {job: kraftlet-system, component: webhook, pod: webhook-a, severity: warning}
       exp_annotations:
         summary: The certificate of webhook-a expires soon
-        description: The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot be created.
+        description: The serving certificate of the webhook, or a CA above it, expires soon and was not renewed. Once it expires, Kafka pods cannot be created.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
 - name: the signer loses its Lease, and then stops
@@ -1056,7 +1056,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: The kraftlet signer has no leader
-        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no renewal.
+        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods cannot get a certificate, and running pods cannot renew theirs.
         runbook: kubectl kraftlet doctor --all-namespaces
         runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
   - alertname: KraftletSignerHasNoLeader
@@ -1065,7 +1065,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: The kraftlet signer has no leader
-        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no renewal.
+        description: No replica of the signer has been the leader for 5 minutes. New Kafka pods cannot get a certificate, and running pods cannot renew theirs.
         runbook: kubectl kraftlet doctor --all-namespaces
         runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
 - name: one CA is lost until it is restored, and another one is replaced on order
@@ -1099,7 +1099,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: warning}
       exp_annotations:
         summary: A CA of events expires in 3d 0h 0m 0s
-        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After its end, new connections fail.
+        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After the CA expires, new connections fail.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletcaexpiressoon
   - alertname: KraftletCaExpiresSoon
@@ -1108,7 +1108,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
         summary: A CA of events expires in 2d 23h 59m 0s
-        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After its end, new connections fail.
+        description: The certificates of events in kafka depend on a CA that has to be replaced. A renewal does not help. After the CA expires, new connections fail.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletcaexpiressoon
   - {alertname: KraftletCaExpired, eval_time: 30m}
@@ -1137,7 +1137,7 @@ tests:
     - exp_labels: {namespace: kafka, kafka_cluster: events, severity: critical}
       exp_annotations:
         summary: A CA of events has expired
-        description: 1 nodes of events in kafka have a certificate below an expired CA. Clients that check its dates cannot connect.
+        description: 1 nodes of events in kafka have a certificate that chains to an expired CA. Clients that check the CA's validity cannot connect.
         runbook: kubectl kraftlet doctor
         runbook_url: docs/runbooks.md#kraftletcaexpired
 - name: the signer refuses a user's CA
@@ -1152,7 +1152,7 @@ tests:
     - exp_labels: {ca: kafka.events, severity: warning}
       exp_annotations:
         summary: The signer refuses the next CA of kafka.events
-        description: The Secret with your CA cannot be used. The signer continues with the present CA until that expires.
+        description: The Secret with your CA cannot be used. The signer continues with the current CA until it expires.
         runbook: kubectl kraftlet doctor --all-namespaces
         runbook_url: docs/runbooks.md#kraftletsignercarefused
 
@@ -1166,7 +1166,7 @@ tests:
     exp_alerts:
     - exp_labels: {ca: kafka.events, severity: warning}
       exp_annotations:
-        summary: The signer changes to the next CA of kafka.events at 1971-01-01 00:00:00 +0000 UTC
+        summary: The signer switches to the next CA of kafka.events at 1971-01-01 00:00:00 +0000 UTC
         description: Clients with a copied truststore need the next CA by then, or they cannot connect.
         runbook: kubectl kraftlet rotate-ca --dry-run
         runbook_url: docs/runbooks.md#kraftletcarotationscheduled
@@ -1182,6 +1182,6 @@ tests:
     - exp_labels: {pod: webhook-a, severity: warning}
       exp_annotations:
         summary: The certificate of webhook-a expires soon
-        description: The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot be created.
+        description: The serving certificate of the webhook, or a CA above it, expires soon and was not renewed. Once it expires, Kafka pods cannot be created.
         runbook: kubectl kraftlet check
         runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon

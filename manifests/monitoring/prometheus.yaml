@@ -9,7 +9,7 @@ scrape_configs:
   kubernetes_sd_configs: [{role: pod}]
   relabel_configs:
   - {source_labels: [__meta_kubernetes_pod_container_port_number], regex: "9640", action: keep}
-  # The address of a pod that has ended may belong to another pod.
+  # The address of a terminated pod may belong to another pod.
   - {source_labels: [__meta_kubernetes_pod_phase], regex: Succeeded|Failed, action: drop}
   - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
   - {source_labels: [__meta_kubernetes_pod_name], target_label: pod}

@@ -83,10 +83,10 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: Brokers of {{ $labels.kafka_cluster }} take no new connections
+      summary: Brokers of {{ $labels.kafka_cluster }} accept no new connections
       description: >-
-        {{ $value }} brokers of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have a listener that does not respond.
-        Clients that start or reconnect cannot use their partitions.
+        {{ $value }} brokers of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have a listener that does not respond. Clients
+        that start or reconnect cannot use the partitions on those brokers.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletbrokerstakenoconnections
 
@@ -143,10 +143,10 @@ groups:
     expr: time() - min without (channel) (kraftlet_leaf_not_after_timestamp_seconds) >= 0
     labels: {severity: critical}
     annotations:
-      summary: "{{ $labels.pod }} uses an expired leaf"
+      summary: "{{ $labels.pod }} uses an expired certificate"
       description: >-
-        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} uses a leaf of certificate {{ $labels.certificate }}
-        that expired {{ $value | humanizeDuration }} ago. Open connections continue to work, but new connections fail.
+        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} uses a version of certificate {{ $labels.certificate }} that
+        expired {{ $value | humanizeDuration }} ago. Open connections continue to work, but new connections fail.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletleafexpired
 
@@ -158,10 +158,10 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations: &leaf-expires-soon
-      summary: A leaf that {{ $labels.pod }} uses expires in {{ $value | humanizeDuration }}
+      summary: A certificate that {{ $labels.pod }} uses expires in {{ $value | humanizeDuration }}
       description: >-
         The renewal of certificate {{ $labels.certificate }} of {{ $labels.pod }} in {{ $labels.namespace }} is overdue. In
-        {{ $value | humanizeDuration }} a TLS channel has no valid leaf.
+        {{ $value | humanizeDuration }} a TLS channel will have no valid certificate.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletleafexpiressoon
 
@@ -184,8 +184,8 @@ groups:
     annotations: &restart-needed
       summary: Kafka in {{ $labels.pod }} must be restarted within {{ $value | humanizeDuration }}
       description: >-
-        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} cannot reload certificate {{ $labels.certificate }}, and
-        the leaf that it uses expires in {{ $value | humanizeDuration }}. Restart the pods before that, one at a time.
+        A TLS channel of {{ $labels.pod }} in {{ $labels.namespace }} cannot reload certificate {{ $labels.certificate }}, and the
+        certificate that it uses expires in {{ $value | humanizeDuration }}. Restart the pods before then, one at a time.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletrestartneeded
 
@@ -208,8 +208,8 @@ groups:
     annotations:
       summary: The renewal of a certificate of {{ $labels.pod }} has failed {{ $value }} times
       description: >-
-        Certificate {{ $labels.certificate }} of {{ $labels.pod }} in {{ $labels.namespace }} could not be renewed in
-        {{ $value }} consecutive attempts. The leaf in use is still valid.
+        Certificate {{ $labels.certificate }} of {{ $labels.pod }} in {{ $labels.namespace }} could not be renewed in {{ $value }}
+        consecutive attempts. The certificate in use is still valid.
       runbook: kraftlet status --pod-name {{ $labels.pod }}
       runbook_url: docs/runbooks.md#kraftletrenewalfailing
 
@@ -222,7 +222,7 @@ groups:
       summary: A CA of {{ $labels.kafka_cluster }} expires in {{ $value | humanizeDuration }}
       description: >-
         The certificates of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} depend on a CA that has to be replaced. A renewal
-        does not help. After its end, new connections fail.
+        does not help. After the CA expires, new connections fail.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletcaexpiressoon
 
@@ -238,8 +238,8 @@ groups:
     annotations:
       summary: A CA of {{ $labels.kafka_cluster }} has expired
       description: >-
-        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have a certificate below an expired CA. Clients
-        that check its dates cannot connect.
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have a certificate that chains to an expired CA.
+        Clients that check the CA's validity cannot connect.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletcaexpired
 
@@ -251,7 +251,7 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: The CA rotation of {{ $labels.kafka_cluster }} makes no progress
+      summary: The CA rotation of {{ $labels.kafka_cluster }} is not making progress
       description: >-
         {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} have been in the same stage of a CA
         rotation for too long ({{ $labels.reason }}). Connections still work, because both CAs are trusted.
@@ -281,10 +281,10 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Certificates of clients of {{ $labels.kafka_cluster }} expire soon
+      summary: Client certificates of {{ $labels.kafka_cluster }} expire soon
       description: >-
-        Clients of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use certificates near or after their end. After it, their
-        next connection fails. Restart the pods that doctor names, and give other clients new certificates.
+        Clients of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use certificates that expire soon or have expired. A client
+        with an expired certificate cannot reconnect. Restart the pods that doctor lists, and give other clients new certificates.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletclientcertificatesexpiring
 
@@ -315,9 +315,9 @@ groups:
     annotations:
       summary: The controllers of {{ $labels.kafka_cluster }} have lost their majority
       description: >-
-        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find too few controllers to elect a
-        leader. No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the
-        missing controllers with their existing disks.
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} can reach too few controllers to elect a leader.
+        No topic, partition leader or ISR can change, so writes fail wherever a broker is down too. Restart the missing controllers
+        with their existing disks.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletquorummajoritylost
 
@@ -332,9 +332,9 @@ groups:
     annotations:
       summary: The controllers of {{ $labels.kafka_cluster }} have no leader
       description: >-
-        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find enough controllers to elect a
-        leader, but no leader. The controllers cannot communicate with each other, for example because their leaves are
-        expired or not trusted.
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} can reach enough controllers to elect a leader,
+        but there is no leader. The controllers cannot communicate with each other, for example because their certificates are expired
+        or not trusted.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletquorumleaderless
 
@@ -369,7 +369,7 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations:
-      summary: The controllers of {{ $labels.kafka_cluster }} commit no records
+      summary: The controllers of {{ $labels.kafka_cluster }} are not committing records
       description: >-
         {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} find a leader whose high watermark does
         not advance, although Kafka writes two metadata records a second.
@@ -415,7 +415,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Voter {{ $labels.voter }} of {{ $labels.kafka_cluster }} does not fetch from the leader
+      summary: Voter {{ $labels.voter }} of {{ $labels.kafka_cluster }} is not fetching from the leader
       description: >-
         The leader of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} received the last fetch request from voter
         {{ $labels.voter }} {{ $value | humanizeDuration }} ago. The quorum still tolerates the failure of another voter.
@@ -439,7 +439,7 @@ groups:
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: "{{ $labels.pod }} has a different directory id than the voter"
+      summary: "{{ $labels.pod }} has a directory id that does not match its voter entry"
       description: >-
         For 5 minutes, the quorum of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} has had {{ $labels.pod }} as a
         voter with a directory id that is not on its disk, because the disk was replaced. The controller cannot vote until the
@@ -528,8 +528,8 @@ groups:
     annotations: &log-dir-nearly-full
       summary: A disk of {{ $labels.pod }} has {{ $value | humanizePercentage }} free
       description: >-
-        The disk of log directory {{ $labels.log_dir }} of {{ $labels.pod }} in {{ $labels.namespace }} is nearly full. Kafka
-        ends when the disk with its metadata log is full. Enlarge the volume, or shorten the retention of topics.
+        The disk of log directory {{ $labels.log_dir }} of {{ $labels.pod }} in {{ $labels.namespace }} is nearly full. Kafka exits
+        when the disk with its metadata log is full. Expand the volume, or shorten the retention of topics.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletlogdirnearlyfull
 
@@ -547,7 +547,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A changed property of {{ $labels.kafka_cluster }} is not applied
-      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use another value than the settings. A shorter retention may wait for its approval."
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} use a value that differs from the settings. A shorter retention may be waiting for approval."
       runbook: kubectl kraftlet status
       runbook_url: docs/runbooks.md#kraftletpropertynotapplied
 
@@ -558,8 +558,8 @@ groups:
     annotations:
       summary: A declared topic or user of {{ $labels.kafka_cluster }} is not applied
       description: >-
-        {{ $labels.kafka_cluster }} in {{ $labels.namespace }} differs from its declared topics or SCRAM users. A topic may
-        keep its records for another time than declared, and a client may be unable to log in. A change may wait for its approval.
+        {{ $labels.kafka_cluster }} in {{ $labels.namespace }} differs from its declared topics or SCRAM users. A topic's retention
+        may differ from the declared retention, and a client may be unable to log in. A change may be waiting for approval.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletdeclarationnotapplied
 
@@ -569,8 +569,8 @@ groups:
     for: 1d
     labels: {severity: warning}
     annotations:
-      summary: Changed settings of {{ $labels.kafka_cluster }} have waited a day for a restart
-      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} still run with former settings."
+      summary: Changed settings of {{ $labels.kafka_cluster }} have been waiting a day for a restart
+      description: "{{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} still run with outdated settings."
       runbook: kubectl kraftlet status
       runbook_url: docs/runbooks.md#kraftletrestartpending
 
@@ -585,8 +585,8 @@ groups:
     annotations: &condition-affects-service
       summary: "{{ $labels.reason }} in {{ $labels.kafka_cluster }}"
       description: >-
-        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} report the condition
-        {{ $labels.reason }}, which affects the service now. The command of the runbook shows its details and a remedy.
+        {{ $value }} nodes of {{ $labels.kafka_cluster }} in {{ $labels.namespace }} report the condition {{ $labels.reason }}, which
+        affects the service now. Run the runbook's command to see the details and a fix.
       runbook: kubectl kraftlet doctor
       runbook_url: docs/runbooks.md#kraftletconditionaffectsservice
 
@@ -641,7 +641,7 @@ groups:
     annotations:
       summary: The kraftlet webhook refuses pods with {{ $labels.reason }}
       description: >-
-        The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The log of the webhook has its namespace.
+        The webhook has refused pods for 30 minutes. A Kafka pod may be missing. The webhook's log shows the affected namespace.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookrefusespods
 
@@ -655,7 +655,8 @@ groups:
     annotations:
       summary: The kraftlet webhook refuses a change with {{ $labels.reason }}
       description: >-
-        The webhook has refused settings or a StatefulSet for 30 minutes. A commit does not arrive. The log of the webhook has its namespace.
+        The webhook has refused settings or a StatefulSet for 30 minutes. A change is not being applied. The webhook's log shows the
+        affected namespace.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookrefuseschanges
 
@@ -666,7 +667,7 @@ groups:
     annotations:
       summary: The eviction or the update of {{ $labels.pod_name }} in {{ $labels.pod_namespace }} is blocked
       description: >-
-        The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update does not finish.
+        The kraftlet webhook has refused to stop the pod for about 30 minutes. A drain or a rolling update cannot finish.
       runbook: kubectl kraftlet doctor --namespace {{ $labels.pod_namespace }}
       runbook_url: docs/runbooks.md#kraftletdisruptionblocked
 
@@ -688,7 +689,7 @@ groups:
     annotations:
       summary: The certificate of {{ $labels.pod }} expires soon
       description: >-
-        The serving certificate of the webhook, or a CA above it, is near its end and was not renewed. Once it expires, Kafka pods cannot
+        The serving certificate of the webhook, or a CA above it, expires soon and was not renewed. Once it expires, Kafka pods cannot
         be created.
       runbook: kubectl kraftlet check
       runbook_url: docs/runbooks.md#kraftletwebhookcertificateexpiressoon
@@ -700,8 +701,8 @@ groups:
     annotations:
       summary: The kraftlet signer has no leader
       description: >-
-        No replica of the signer has been the leader for 5 minutes. New Kafka pods get no certificate, and running ones no
-        renewal.
+        No replica of the signer has been the leader for 5 minutes. New Kafka pods cannot get a certificate, and running pods cannot
+        renew theirs.
       runbook: kubectl kraftlet doctor --all-namespaces
       runbook_url: docs/runbooks.md#kraftletsignerhasnoleader
 
@@ -723,7 +724,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The signer refuses the next CA of {{ $labels.ca }}
-      description: The Secret with your CA cannot be used. The signer continues with the present CA until that expires.
+      description: The Secret with your CA cannot be used. The signer continues with the current CA until it expires.
       runbook: kubectl kraftlet doctor --all-namespaces
       runbook_url: docs/runbooks.md#kraftletsignercarefused
 
@@ -745,7 +746,7 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: The signer changes to the next CA of {{ $labels.ca }} at {{ $value | humanizeTimestamp }}
+      summary: The signer switches to the next CA of {{ $labels.ca }} at {{ $value | humanizeTimestamp }}
       description: Clients with a copied truststore need the next CA by then, or they cannot connect.
       runbook: kubectl kraftlet rotate-ca --dry-run
       runbook_url: docs/runbooks.md#kraftletcarotationscheduled

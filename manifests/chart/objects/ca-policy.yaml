@@ -19,8 +19,8 @@ spec:
   - expression: "false"
     reason: Forbidden
     message: >-
-      the namespace kraftlet-ca has the CAs of all Kafka clusters, and is kept until kraftlet is uninstalled.
-      If kubectl prunes it, take the label that --prune selects off the namespace.
+      the namespace kraftlet-ca holds the CAs of all Kafka clusters, and is kept until kraftlet is uninstalled.
+      If kubectl prunes it, remove the label that --prune selects from the namespace.
       If this command also deletes kraftlet's manifests, it removes this policy, and REPEATING IT DELETES THE CAs.
       First back them up (docs/how-to/back-up-and-restore.md#back-up)
 ---

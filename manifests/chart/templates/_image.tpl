@@ -27,10 +27,10 @@
 {{- else }}
   {{- $parts := include "kraftlet.splitImage" ($image.repository | default "") | fromYaml }}
   {{- if $parts.version }}
-    {{- fail (printf "image.repository ends with %s; want that in image.tag or image.digest" $parts.version) }}
+    {{- fail (printf "image.repository ends with %s: move that part to image.tag or image.digest" $parts.version) }}
   {{- end }}
   {{- if and $parts.registry $image.registry }}
-    {{- fail (printf "image.registry is set, and image.repository has the registry %s; want only one of them" $parts.registry) }}
+    {{- fail (printf "image.registry is set, and image.repository has the registry %s: remove one of them" $parts.registry) }}
   {{- end }}
   {{- $tag := empty $image.tag | ternary "" (print ":" $image.tag) }}
   {{- $digest := empty $image.digest | ternary "" (print "@" $image.digest) }}

@@ -1,10 +1,10 @@
 {{- /* Refuses what the schema cannot check. This file renders no object. */ -}}
 {{- if ne .Release.Namespace "kraftlet-system" }}
-  {{- fail "kraftlet runs in the namespace kraftlet-system; want --namespace kraftlet-system" }}
+  {{- fail "kraftlet must run in the namespace kraftlet-system: use --namespace kraftlet-system" }}
 {{- end }}
 
 {{- if eq (toString .Values.enabled) "false" }}
-  {{- fail (printf "enabled: false has no effect by itself; want \"condition: %s.enabled\" at the dependency in the parent's Chart.yaml" .Chart.Name) }}
+  {{- fail (printf "enabled: false has no effect by itself: add \"condition: %s.enabled\" to the dependency in the parent's Chart.yaml" .Chart.Name) }}
 {{- end }}
 
 {{- $image := include "kraftlet.image" . }}
@@ -12,27 +12,27 @@
 {{- $repository := `[a-z0-9][a-z0-9._-]*(/[a-z0-9][a-z0-9._-]*)*` }}
 {{- $version := `(:\w[\w.-]{0,127})?(@sha(256|384|512):[0-9a-f]{64,128})?` }}
 {{- if not (regexMatch (print "^" $registry $repository $version "$") $image) }}
-  {{- fail (printf "the values give the image %q; want [REGISTRY/]REPOSITORY[:TAG][@sha256:DIGEST]" $image) }}
+  {{- fail (printf "the values result in the image %q, expected [REGISTRY/]REPOSITORY[:TAG][@sha256:DIGEST]" $image) }}
 {{- end }}
 
 {{- if not .Values.signer }}
   {{- if .Values.allowedNames }}
-    {{- fail "allowedNames has no effect without the signer; want signer: true" }}
+    {{- fail "allowedNames has no effect without the signer: set signer: true" }}
   {{- end }}
   {{- range $key, $value := .Values.signing }}
     {{- if $value }}
-      {{- fail (printf "signing.%s has no effect without the signer; want signer: true" $key) }}
+      {{- fail (printf "signing.%s has no effect without the signer: set signer: true" $key) }}
     {{- end }}
   {{- end }}
 {{- end }}
 
 {{- range $cluster, $names := .Values.allowedNames }}
   {{- if not (regexMatch `^[a-z0-9-]+\.[a-z0-9.-]+$` $cluster) }}
-    {{- fail (printf "allowedNames has the key %q; want NAMESPACE.CLUSTER" $cluster) }}
+    {{- fail (printf "allowedNames has the key %q, expected NAMESPACE.CLUSTER" $cluster) }}
   {{- end }}
   {{- range $names }}
     {{- if not (regexMatch `^([\w.@-]+|[0-9A-Fa-f.]*(:[0-9A-Fa-f.]*){2,})$` .) }}
-      {{- fail (printf "allowedNames has the name %q; want one name or address without a port, or .DOMAIN for all names below it" .) }}
+      {{- fail (printf "allowedNames has the name %q, expected one name or address without a port, or .DOMAIN for all names below it" .) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -42,19 +42,19 @@
 {{- $ownKeys := keys ($webhook.annotations | default dict) | join " " }}
 {{- $commonKeys := keys (.Values.commonAnnotations | default dict) | join " " }}
 {{- if and $webhook.certificateSecret (not (contains $injector (print $ownKeys $commonKeys))) }}
-  {{- fail "with webhook.certificateSecret, the API server gets no CA from the webhook; want cert-manager.io/inject-ca-from or service.beta.openshift.io/inject-cabundle in webhook.annotations" }}
+  {{- fail "with webhook.certificateSecret, the API server gets no CA from the webhook: add cert-manager.io/inject-ca-from or service.beta.openshift.io/inject-cabundle to webhook.annotations" }}
 {{- end }}
 {{- if and (contains $injector $ownKeys) (not $webhook.certificateSecret) }}
-  {{- fail "webhook.annotations lets another tool replace the CA of the webhook's own certificate; want webhook.certificateSecret too" }}
+  {{- fail "webhook.annotations lets another tool replace the CA of the webhook's own certificate: set webhook.certificateSecret too" }}
 {{- end }}
 
 {{- if $webhook.hostNetwork }}
   {{- if eq (include "kraftlet.webhookPort" .) "10250" }}
-    {{- fail "with webhook.hostNetwork, the port 10250 is that of the kubelet; want another webhook.port" }}
+    {{- fail "with webhook.hostNetwork, port 10250 conflicts with the kubelet: choose a different webhook.port" }}
   {{- end }}
   {{- $label := "pod-security.kubernetes.io/enforce" }}
   {{- $level := lookup "v1" "Namespace" "" "kraftlet-system" | dig "metadata" "labels" $label "privileged" }}
   {{- if ne $level "privileged" }}
-    {{- fail (printf "the level %s of kraftlet-system forbids webhook.hostNetwork; want kubectl label namespace kraftlet-system --overwrite %s=privileged" $level $label) }}
+    {{- fail (printf "the Pod Security level %s of kraftlet-system forbids webhook.hostNetwork: run kubectl label namespace kraftlet-system --overwrite %s=privileged" $level $label) }}
   {{- end }}
 {{- end }}

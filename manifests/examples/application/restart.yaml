@@ -26,7 +26,7 @@ kind: CronJob
 metadata:
   name: restart-kafka-clients
 spec:
-  # At least twice in a lifetime. This is for the default of one day; with `lifetime: 30d`, "0 3 * * 2" restarts once a week.
+  # Run at least twice per certificate lifetime. This schedule is for the default of one day; with `lifetime: 30d`, "0 3 * * 2" restarts once a week.
   schedule: "0 3,15 * * *"
   concurrencyPolicy: Replace
   jobTemplate:

@@ -25,7 +25,7 @@ spec:
         env:
         # With this jar, a Java client loads each new certificate while it runs.
         - {name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}
-        # By default, the JVM keeps the former address of a restarted broker for 30 s.
+        # By default, the JVM caches the old address of a restarted broker for 30 s.
         - {name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=3}
         command: [bash, -ec]
         args:

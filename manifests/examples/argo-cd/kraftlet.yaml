@@ -1,5 +1,5 @@
-# Webhook and signer. Replace the repository with your copy of this one, and the image with yours.
-# A deletion of this Application keeps the namespace kraftlet-ca with the CAs.
+# Installs the webhook and the signer. Replace the repository with your copy of kraftlet's repository, and the image with yours.
+# Deleting this Application keeps the namespace kraftlet-ca with the CAs.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:

@@ -1,5 +1,5 @@
-# Allows connections to the Kafka pods. Probes of the kubelet are always allowed. The orders port (9641) listens on loopback only
-# and needs no rule.
+# Allows connections to the Kafka pods. The kubelet's probes are always allowed. The agent's command port (9641) listens on loopback
+# only and needs no rule.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-# cert-manager issues and renews the CA of one Kafka cluster, and kraftlet's signer takes each new one through its stages.
-# Apply this before the first start of the cluster; docs/how-to/own-ca.md has the way for a running one.
+# cert-manager issues and renews the CA of one Kafka cluster, and kraftlet's signer rotates to each new CA in stages.
+# Apply this before the first start of the cluster; docs/how-to/own-ca.md has the steps for a running cluster.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -8,7 +8,7 @@ metadata:
 spec:
   isCA: true
   commonName: CA of kafka.events
-  # Your company's issuer. It must permit a CA below it, and return the chain up to the root. An Issuer would need its
+  # Your company's issuer. It must permit a subordinate CA, and return the chain up to the root. An Issuer would need its
   # key or token in this namespace, where the signer can read every Secret.
   issuerRef: {kind: ClusterIssuer, name: company}
   # The namespace and the name of the Kafka cluster.

@@ -29,7 +29,7 @@ spec:
         env:
         # With this jar, the worker and its connectors load each new certificate while they run.
         - {name: CLASSPATH, value: /run/kraftlet-client/ssl-engine.jar}
-        # By default, the JVM keeps the former address of a restarted broker for 30 s.
+        # By default, the JVM caches the old address of a restarted broker for 30 s.
         - {name: KAFKA_OPTS, value: -Dsun.net.inetaddr.ttl=3}
         - {name: KAFKA_HEAP_OPTS, value: -Xmx512m}
         - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
@@ -48,7 +48,7 @@ spec:
       volumes:
       - {name: config, configMap: {name: connect}}
 ---
-# The REST API has no login, and a connector has all permissions of the worker. So only other workers may connect.
+# The REST API has no authentication, and a connector has all permissions of the worker. So only other workers may connect.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# A Kafka cluster, for helm-controller 1.4 or newer. Replace the repository with your copy of this one.
+# A Kafka cluster, for helm-controller 1.4 or newer. Replace the repository with your copy of kraftlet's repository.
 # The namespace is not in this file, because its deletion would delete the disks.
 # If you keep it in git, annotate it with kustomize.toolkit.fluxcd.io/prune: disabled.
 apiVersion: source.toolkit.fluxcd.io/v1
@@ -18,7 +18,7 @@ metadata:
   namespace: flux-system
 spec:
   interval: 10m
-  # Flux waits this long for the pods. A slower rolling restart is reported as failed, and continues. A revert can wait as long.
+  # Flux waits this long for the pods. A slower rolling restart is reported as failed, but continues. A revert may be delayed just as long.
   timeout: 15m
   # The name of the cluster.
   releaseName: events
@@ -31,7 +31,7 @@ spec:
     spec:
       chart: manifests/kafka
       sourceRef: {kind: GitRepository, name: events}
-      # Otherwise Flux ignores each commit that keeps the version of the chart.
+      # Otherwise Flux ignores every commit that does not change the chart's version.
       reconcileStrategy: Revision
       # Replace the second file with your own. Keep the first, because the list replaces the defaults of the chart.
       valuesFiles: [manifests/kafka/values.yaml, manifests/kafka/examples/combined.yaml]

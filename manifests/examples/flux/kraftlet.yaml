@@ -1,5 +1,5 @@
-# Webhook and signer. Replace the repository with your copy of this one, and the image with yours.
-# A deletion of these objects, or of their Kustomization, keeps the namespace kraftlet-ca with the CAs.
+# Installs the webhook and the signer. Replace the repository with your copy of kraftlet's repository, and the image with yours.
+# Deleting these objects, or their Kustomization, keeps the namespace kraftlet-ca with the CAs.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:

@@ -29,7 +29,7 @@ spec:
         command:
         - java
         - -Xmx256m
-        # By default, the JVM keeps the former address of a restarted broker for 30 s.
+        # By default, the JVM caches the old address of a restarted broker for 30 s.
         - -Dsun.net.inetaddr.ttl=3
         # With the second entry, Streams loads each new certificate while it runs.
         - -cp

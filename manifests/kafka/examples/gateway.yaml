@@ -1,5 +1,5 @@
 # Clients connect to port 443 of your Gateway `kafka`, in the TLS mode Passthrough. *.kafka.example.com must resolve to it.
-# The pods start when the chart kraftlet permits the names: allowedNames: {NAMESPACE.RELEASE: [.kafka.example.com]}
+# The pods start only after the kraftlet chart permits the names: allowedNames: {NAMESPACE.RELEASE: [.kafka.example.com]}
 external:
   listener: EXTERNAL
   type: ClusterIP

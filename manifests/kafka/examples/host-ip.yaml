@@ -1,4 +1,4 @@
-# Clients outside Kubernetes connect to the address of each broker's machine, on the node ports from 30100 on. That needs no DNS.
+# Clients outside Kubernetes connect to the address of each broker's machine, on the node ports starting at 30100. This needs no DNS.
 # Each machine with a ready broker serves the bootstrap port, 30099.
 external: {listener: EXTERNAL, type: NodePort, firstNodePort: 30100, bootstrap: {host: "{hostIp}"}}
 extraListeners:

@@ -1,6 +1,6 @@
 # Clients connect to port 443 of your ingress controller, which needs TLS passthrough. kafka.example.com and *.kafka.example.com must resolve to it.
 # On OpenShift, write `route: {enabled: true}` in place of `ingress`.
-# The pods start when the chart kraftlet permits the names: allowedNames: {NAMESPACE.RELEASE: [kafka.example.com, .kafka.example.com]}
+# The pods start only after the kraftlet chart permits the names: allowedNames: {NAMESPACE.RELEASE: [kafka.example.com, .kafka.example.com]}
 external:
   listener: EXTERNAL
   type: ClusterIP

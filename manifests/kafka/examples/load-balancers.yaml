@@ -1,5 +1,5 @@
 # A load balancer for each broker, for which ExternalDNS creates a name.
-# The pods start when the chart kraftlet permits the names: allowedNames: {NAMESPACE.RELEASE: [.kafka.example.com]}
+# The pods start only after the kraftlet chart permits the names: allowedNames: {NAMESPACE.RELEASE: [.kafka.example.com]}
 external:
   listener: EXTERNAL
   type: LoadBalancer

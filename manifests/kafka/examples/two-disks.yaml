@@ -1,5 +1,5 @@
-# Each node has a second disk for partitions. The metadata log stays on the first.
-# Dedicated controllers need only the first. In a new cluster, move extraVolumeClaimTemplates and volumeMounts into the brokers' pool.
+# Each node has a second disk for partitions. The metadata log stays on the first disk.
+# Dedicated controllers need only the first disk. In a new cluster, move extraVolumeClaimTemplates and volumeMounts into the brokers' pool.
 extraVolumeClaimTemplates:
 - metadata: {name: second}
   spec:

@@ -31,7 +31,7 @@
     {{- end }}
     {{- if and (has "clients" .for) (not $isOpen) (not $isAllowed) }}
 
-Kafka denies all clients of listener {{ .name }}, unless you create ACLs with its tools. To allow one, add this to the values:
+Kafka denies all clients of listener {{ .name }}, unless you create ACLs with its tools. To allow a client, add this to the values:
   settings: {clients: {allow: [{ {{- $entry }}, produce: [TOPIC], consume: [TOPIC], groups: [GROUP]}]}}
 Or let all clients of all listeners do everything:
   settings: {authorizer: none}

@@ -28,7 +28,7 @@ After helm upgrade --reuse-values, any value that an earlier chart did not have 
   {{- if not $settings.topics }}{{ $_ := unset $settings "topics" }}{{ end }}
   {{- if not $settings.approvals }}{{ $_ := unset $settings "approvals" }}{{ end }}
   {{- if .Values.scramSecret }}
-    {{- if $settings.scramUsersFolder }}{{ fail "scramSecret and settings.scramUsersFolder are both set; want one of them" }}{{ end }}
+    {{- if $settings.scramUsersFolder }}{{ fail "scramSecret and settings.scramUsersFolder are both set: remove one of them" }}{{ end }}
     {{- $_ := set $settings "scramUsersFolder" "/etc/scram-users" }}
   {{- end }}
   {{- $_ := set $settings "apiVersion" "kraftlet.dev/v1" }}

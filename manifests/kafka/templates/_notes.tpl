@@ -40,7 +40,7 @@ The certificate "{{ $name }}" {{ if or $certificate.source.secret $certificate.s
   {{- end }}
   {{- with $toPermit }}
 
-The pods start when the signer permits their external names. Add them, or .DOMAIN for all names below it, to the values of the chart kraftlet:
+The pods will not start until the signer permits their external names. Add the names, or .DOMAIN for all names below a domain, to the values of the kraftlet chart:
   allowedNames: {"{{ $.Release.Namespace }}.{{ $settings.name }}": {{ uniq . | toJson }}}
   {{- end }}
 {{- end }}

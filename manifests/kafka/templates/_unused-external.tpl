@@ -32,7 +32,7 @@ external.bootstrap, without external.bootstrap.host
     {{- if and $bootstrap.host (eq .type "LoadBalancer") }}
       {{- range $key, $text := .annotations }}
         {{- if and (include "kraftlet.kafka.isForOneBroker" $text) (not (hasKey ($bootstrap.annotations | default dict) $key)) }}
-external.annotations.{{ $key }}, for the bootstrap address, because it differs between brokers; want its value in external.bootstrap.annotations
+external.annotations.{{ $key }}, for the bootstrap address, because it differs between brokers; set its value in external.bootstrap.annotations
         {{- end }}
       {{- end }}
     {{- end }}
@@ -45,7 +45,7 @@ external.{{ $key }}, without external.{{ $key }}.enabled
   {{- with $broker := and .external.listener (include "kraftlet.kafka.nodes" (list . "broker") | fromJsonArray | first) }}
     {{- range $key, $text := $.external.annotations }}
       {{- with include "kraftlet.kafka.expand" (dict "text" $text "broker" $broker) | regexFind `\{[-+*/% \w]*[A-Za-z][-+*/% \w]*\}` }}
-{{ . }} in external.annotations.{{ $key }}, which stays as it is; want {pod}, {ordinal}, {nodeId}, or a sum such as {41+ordinal}
+{{ . }} in external.annotations.{{ $key }}, which is not replaced; use {pod}, {ordinal}, {nodeId}, or a sum such as {41+ordinal}
       {{- end }}
     {{- end }}
   {{- end }}
@@ -63,13 +63,13 @@ external.{{ $key }}, without external.{{ $key }}.enabled
     {{- if regexMatch `\.svc($|\.\{clusterDomain\}|\.cluster\.local)|\{podIp\}` .host }}{{ $internal = . }}{{ end }}
   {{- end }}
   {{- if $internal }}
-external.listener, unless its clients can reach {{ $internal.host }}, an address inside Kubernetes; want an advertisedHost in listener {{ $listener.name }}
+external.listener, unless its clients can reach {{ $internal.host }}, an address inside Kubernetes; set an advertisedHost in listener {{ $listener.name }}
   {{- end }}
   {{- if and $mapped (eq $external.type "NodePort") }}
-external.firstNodePort, unless a proxy maps the advertised port {{ $mapped.port }} of {{ $mapped.name }} to its node port {{ $mapped.nodePort }}; without one, want advertisedPort: "{ {{- int $external.firstNodePort }}+nodeId}"
+external.firstNodePort, unless a proxy maps the advertised port {{ $mapped.port }} of {{ $mapped.name }} to its node port {{ $mapped.nodePort }}; without a proxy, set advertisedPort: "{ {{- int $external.firstNodePort }}+nodeId}"
   {{- end }}
   {{- if and (has $proxy (list "external.ingress" "external.route")) (not $listener.advertisedPort) (ne (int $listener.port) 443) }}
-{{ $proxy }}, unless its controller listens on port {{ $listener.port }}; want advertisedPort: 443 in listener {{ $listener.name }}
+{{ $proxy }}, unless its controller listens on port {{ $listener.port }}; set advertisedPort: 443 in listener {{ $listener.name }}
   {{- end }}
   {{- if and $external.parentRefs (not (include "kraftlet.kafka.externalCertificate" .)) }}
 external.parentRefs, unless the gateway terminates TLS, because listener {{ $listener.name }} has the securityProtocol {{ $listener.securityProtocol }}
@@ -105,7 +105,7 @@ external.listener, for clients outside Kubernetes, because {{ empty .external.cl
   {{- range include "kraftlet.kafka.listeners" . | fromJsonArray }}
     {{- $isOutside := and .advertisedHost (include "kraftlet.kafka.isOutside" (list $ .advertisedHost)) }}
     {{- if and $isOutside (has "clients" .for) (not (has (include "kraftlet.kafka.portName" .name) $exposed)) }}
-advertisedHost of listener {{ .name }}, unless you provide its Services; want that listener in external or extraExternal
+advertisedHost of listener {{ .name }}, unless you provide its Services; add that listener to external or extraExternal
     {{- end }}
   {{- end }}
 {{- end }}

@@ -29,7 +29,7 @@ metrics.jmxFrom, without metrics.jmx
 metrics.podMonitor.labels, without metrics.podMonitor.enabled
   {{- end }}
   {{- if and (.Values.metrics.podMonitor).enabled (not .Values.metrics.jmx) }}
-metrics.podMonitor, without metrics.jmx; the chart kraftlet has a PodMonitor for the agents
+metrics.podMonitor, without metrics.jmx; the kraftlet chart has a PodMonitor for the agents
   {{- end }}
   {{- if and (.Values.serviceAccount).annotations (eq (toString .Values.serviceAccount.create) "false") }}
 serviceAccount.annotations, without serviceAccount.create
@@ -37,10 +37,10 @@ serviceAccount.annotations, without serviceAccount.create
   {{- include "kraftlet.kafka.forEachExternal" (list . "kraftlet.kafka.unusedExternal") }}
   {{- include "kraftlet.kafka.listenersWithoutService" . }}
   {{- if and .Values.image.registry (.Values.global).imageRegistry }}
-image.registry, beside global.imageRegistry
+image.registry, because global.imageRegistry overrides it
   {{- end }}
   {{- if and .Values.nameOverride .Values.fullnameOverride }}
-nameOverride, beside fullnameOverride
+nameOverride, because fullnameOverride overrides it
   {{- end }}
 {{- end }}
 

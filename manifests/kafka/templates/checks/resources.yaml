@@ -11,21 +11,21 @@
 {{- if ne (toString .Values.memory) "4Gi" }}{{ $_ := set $written "memory" .Values.memory }}{{ end }}
 {{- range append .Values.pools $written }}
   {{- if and .cpu ((.resources).requests).cpu }}
-    {{- fail "cpu has no effect beside resources.requests.cpu; want one of them" }}
+    {{- fail "cpu has no effect when resources.requests.cpu is set: remove one of them" }}
   {{- end }}
   {{- if and .memory (or ((.resources).requests).memory ((.resources).limits).memory) }}
-    {{- fail "memory has no effect beside the memory in resources; want one of them" }}
+    {{- fail "memory has no effect when resources also sets memory: remove one of them" }}
   {{- end }}
 {{- end }}
 
 {{- range $pool := include "kraftlet.kafka.pools" . | fromJsonArray }}
   {{- if not (.resources.limits).memory }}
-    {{- fail (printf "%s has no memory limit, of which its heap is a half; want memory or resources.limits.memory" .statefulSet) }}
+    {{- fail (printf "%s has no memory limit, but its heap is sized as half of that limit: set memory or resources.limits.memory" .statefulSet) }}
   {{- end }}
   {{- range $resource, $limit := .resources.limits }}
     {{- $request := get $pool.resources.requests $resource | default 0 }}
     {{- if gt (include "kraftlet.kafka.quantity" $request | float64) (include "kraftlet.kafka.quantity" $limit | float64) }}
-      {{- fail (printf "%s requests %v of %s; want at most resources.limits.%s, which is %v" $pool.statefulSet $request $resource $resource $limit) }}
+      {{- fail (printf "%s requests %v of %s, expected at most resources.limits.%s, which is %v" $pool.statefulSet $request $resource $resource $limit) }}
     {{- end }}
   {{- end }}
 {{- end }}
