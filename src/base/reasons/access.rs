@@ -1,71 +1,72 @@
 //! # Clients and revocation
 
 macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// No node has seen a certificate that matches, or the serial number is not unique.
+    /// No node has seen a matching certificate, or the serial number is not unique.
     ///
     /// Run `kubectl kraftlet clients`, or use `--file`.
     CertificateNotSeen,
 
-    /// A person has revoked a certificate.
+    /// An administrator has revoked a certificate.
     ///
     /// Nothing.
     CertificateRevoked,
 
-    /// Clients use certificates near or after their end, and no later one of theirs has appeared.
+    /// Some clients use certificates that expire soon or have expired, and no newer certificate has been seen for these
+    /// clients.
     ///
-    /// [Restart](../how-to/applications.md#restart-in-time) the pods that `doctor` names. Give other clients new
-    /// certificates.
+    /// [Restart](../how-to/applications.md#restart-in-time) the pods that `doctor` lists. Issue new certificates to the
+    /// other clients.
     ClientCertificatesExpiring,
 
-    /// TLS handshakes of clients have failed in the last ten minutes. The causes `NotTls`, `Closed` and `Other` do not
-    /// count.
+    /// Client TLS handshakes have failed in the last ten minutes. Failures with the causes `NotTls`, `Closed` and
+    /// `Other` are not counted.
     ///
-    /// Run `kubectl kraftlet clients`, which has the cause and the address. If an application with the sidecar uses a
+    /// Run `kubectl kraftlet clients`, which shows the cause and the address. If an application with the sidecar uses a
     /// revoked certificate, replace its pod.
     ClientHandshakesFailing,
 
-    /// The clients of a node are unknown, or its list is full. The message has the cause.
+    /// A node's clients are unknown, or its client list is full. The message shows the cause.
     ///
-    /// If Kafka or the agent is down, try again later. A node lists 3,000 certificates.
+    /// If Kafka or the agent is down, try again later. A node lists at most 3,000 certificates.
     ClientListIncomplete,
 
-    /// A CRL is older than the last one, is from a CA that is not trusted, or is not mounted in this pod.
+    /// A CRL is older than the previously loaded CRL, comes from an untrusted CA, or is not mounted in this pod.
     ///
     /// Update the file, add the certificate of its CA, or restart the pod.
     CrlIgnored,
 
-    /// A CRL file is missing, damaged, too large or wrongly signed. The last good one stays in force, but a new pod
-    /// does not start.
+    /// A CRL file is missing, corrupt or too large, or has an invalid signature. The last valid CRL still applies, but
+    /// a new pod does not start.
     ///
     /// Correct the file, or remove it from `crls`.
     CrlInvalid,
 
-    /// The agent has taken a changed CRL.
+    /// The agent has loaded a changed CRL.
     ///
     /// Nothing.
     CrlLoaded,
 
-    /// The next update of a CRL is overdue. It stays in force.
+    /// The next update of a CRL is overdue. The CRL still applies.
     ///
-    /// Mount the present CRL of that CA.
+    /// Mount the CA's current CRL.
     CrlStale,
 
-    /// The node does not run the SSL engine of this release, so it neither sees clients nor refuses revoked
-    /// certificates.
+    /// The node does not run this release's SSL engine, so it cannot list clients or reject revoked certificates.
     ///
-    /// Set `reload: engine`, or upgrade kraftlet, and restart the pod. An attached node cannot do either.
+    /// Set `reload: engine` or upgrade kraftlet, then restart the pod. Neither is possible for a node in attach mode.
     EngineNotUsed,
 
-    /// The node's own certificate or its CA is revoked. The node still accepts it, but nodes with another one do not,
-    /// which can end the quorum. The agent renews a revoked leaf by itself.
+    /// The node's own certificate or its CA is revoked. The node still accepts the certificate, but nodes that use a
+    /// different certificate reject it, which can break the quorum. The agent automatically renews a revoked node
+    /// certificate.
     ///
-    /// If it lasts, check the source or replace its Secret, and run `kubectl kraftlet renew` for the pod. For a CA,
-    /// [rotate it](../how-to/rotate-ca.md).
+    /// If the problem persists, check the source or replace its Secret, and run `kubectl kraftlet renew` for the pod.
+    /// If the CA is revoked, [rotate it](../how-to/rotate-ca.md).
     NodeCertificateRevoked,
 
-    /// An agent has the change, but it has no effect there. The message has the cause.
+    /// An agent has received the change, but the change has no effect on that node. The message shows the cause.
     ///
-    /// Run `kubectl kraftlet revoke --list`. For a certificate in a CRL, change that CRL.
+    /// Run `kubectl kraftlet revoke --list`. If the certificate is listed in a CRL, change that CRL.
     RevocationContradicted,
 
     /// The list of revoked certificates has reached its limit.
@@ -73,58 +74,63 @@ macro_rules! access { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Use a CRL, or [rotate the CA](../how-to/rotate-ca.md).
     RevocationListFull,
 
-    /// The list of revoked certificates in `kraftlet-state` or beside the settings cannot be read. Running pods keep
+    /// The list of revoked certificates in `kraftlet-state` or next to the settings cannot be read. Running pods keep
     /// their list, but a new pod does not start.
     ///
-    /// Correct the key. Or delete it, and run `kubectl kraftlet revoke --restore`.
+    /// Correct the key in the ConfigMap, or delete the key and run `kubectl kraftlet revoke --restore`.
     RevocationListInvalid,
 
-    /// Kafka does not have the present list of revoked certificates, or it responds and its engine no longer reports.
+    /// Kafka does not have the current list of revoked certificates, or Kafka responds but its SSL engine has stopped
+    /// reporting.
     ///
-    /// Read the message. If it lasts, restart the pod.
+    /// Read the message. If the problem persists, restart the pod.
     RevocationNotInForce,
 
     /// The revocation could cut off nodes or other pods, so nothing was revoked.
     ///
-    /// Follow the message.
+    /// Follow the instructions in the message.
     RevocationRefused,
 
-    /// A person has undone a revocation.
+    /// An administrator has undone a revocation.
     ///
     /// Nothing.
     RevocationUndone,
 
-    /// The cluster has returned in a namespace that was created again. It has only the revocations of its backup.
+    /// The cluster was restored in a recreated namespace, so it has only the revocations that were in its backup.
     ///
-    /// Check `kubectl kraftlet revoke --list`, and revoke again what it lacks. `doctor` reports this for one day.
+    /// Check `kubectl kraftlet revoke --list`, and repeat any revocations that are missing. `doctor` reports this
+    /// reason for one day.
     RevocationsMayBeMissing,
 
-    /// The agent has revocations that its mounted ConfigMaps lack, or a change would lose some. A new pod would accept
-    /// these certificates, so no pod is evicted.
+    /// The agent has revocations that are missing from its mounted ConfigMaps, or a change would drop some revocations.
+    /// A new pod would accept these certificates, so no pod is evicted.
     ///
-    /// Run `kubectl kraftlet revoke --restore`. The mounts follow within two minutes.
+    /// Run `kubectl kraftlet revoke --restore`. The mounted files are updated within two minutes.
     RevocationsNotStored,
 
-    /// The settings lock out clients that they do not name, or make anonymous clients super users. The webhook refuses the
-    /// commit that causes this in a running cluster.
+    /// The settings lock out clients that they do not list, or make anonymous clients super users. In a running
+    /// cluster, the webhook rejects a change that has this effect.
     ///
-    /// Follow the message, or accept this reason. See [Rights](rules.md#acls-of-applications).
+    /// Follow the instructions in the message, or accept this reason. See [ACLs of
+    /// applications](rules.md#acls-of-applications).
     OtherClientsAffected,
 
-    /// With `allow.everyone.if.no.acl.found`, a change removes the last ACL of a topic or a group, which would open it to all.
-    /// The webhook warns. It refuses the change only while a controller has an agent of 0.10.0.
+    /// With `allow.everyone.if.no.acl.found`, a change removes the last ACL of a topic or group, which would open that
+    /// resource to all clients. The webhook returns a warning. It rejects the change only while a controller still runs
+    /// an agent of version 0.10.0.
     ///
-    /// Leave an entry for it, or [approve the change](approvals.md#the-last-acl-of-a-resource).
+    /// Keep an entry for the resource, or [approve the change](approvals.md#the-last-acl-of-a-resource).
     ResourceOpenedToAll,
 
-    /// The agent of the leader has granted or withdrawn rights of `clients.allow`.
+    /// The leader's agent has created or deleted ACLs for the permissions in `clients.allow`.
     ///
     /// Nothing.
     RightsChanged,
 
-    /// Kafka's ACLs do not match the rights in `clients.allow`, would have no effect, or are missing. The message has the cause.
+    /// Kafka's ACLs do not match the permissions in `clients.allow`, would have no effect, or are missing. The message
+    /// shows the cause.
     ///
-    /// Wait two minutes after a change. If it lasts, follow the message, and check that the controllers have the present
-    /// settings and that their agents run.
+    /// After a change, wait two minutes. If the problem persists, follow the instructions in the message, and check
+    /// that the controllers have the current settings and that their agents are running.
     RightsNotInForce,
 }}}

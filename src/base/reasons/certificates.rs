@@ -1,22 +1,23 @@
 //! # Certificates
 
 macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// The certificate used as CA is not a CA certificate, or cannot sign for the nodes.
+    /// The certificate used as the CA is not a CA certificate, or cannot sign the nodes' certificates.
     ///
-    /// Provide a CA certificate with its key. The message has the cause.
+    /// Provide a CA certificate with its key. The message shows the cause.
     CaCertificateInvalid,
 
-    /// The CA folder has a key without certificate.
+    /// The CA folder contains a key but no certificate.
     ///
-    /// Restore the file from a backup. Create a new CA only if no node or client uses this one.
+    /// Restore the file from a backup. Create a new CA only if no node or client uses the existing CA.
     CaCertificateMissing,
 
-    /// The CA has expired. It cannot issue certificates, and clients with OpenSSL reject those that it has issued.
+    /// The CA has expired. It cannot issue certificates, and clients that use OpenSSL reject the certificates it has
+    /// already issued.
     ///
     /// [Replace the CA](../how-to/own-ca.md#replace-a-ca-that-expires).
     CaExpired,
 
-    /// Two files of the CA folder have different CA certificates.
+    /// Two files in the CA folder contain different CA certificates.
     ///
     /// Restore both files from the same backup.
     CaFilesMismatch,
@@ -26,63 +27,63 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Read the error in the message. Check the permissions of the folder.
     CaFolderLockFailed,
 
-    /// Another process has locked the CA folder for too long.
+    /// Another process has held the lock on the CA folder for too long.
     ///
-    /// Find out which process uses the folder. End it only if it hangs.
+    /// Find out which process is using the folder. Stop it only if it hangs.
     CaFolderLocked,
 
-    /// The CA's key does not belong to its certificate.
+    /// The CA's key does not match its certificate.
     ///
     /// Restore both from the same backup.
     CaKeyMismatch,
 
-    /// The CA folder has a certificate without key.
+    /// The CA folder contains a certificate but no key.
     ///
-    /// Restore the file from a backup. Create a new CA only if no node or client uses this one.
+    /// Restore the file from a backup. Create a new CA only if no node or client uses the existing CA.
     CaKeyMissing,
 
-    /// The CA of the source `localCa` is missing from its folder, so no certificate can be issued.
+    /// The CA of the `localCa` source is missing from its folder, so no certificate can be issued.
     ///
     /// Restore the CA folder from a backup. Until then, do not restart the pod or run `kraftlet init`. `init` would
     /// create a new CA, which the other nodes do not trust.
     CaMissing,
 
-    /// A certificate would begin or end outside the possible range of dates.
+    /// The validity period of a certificate would be outside the supported range of dates.
     ///
-    /// Check the clock of the machine.
+    /// Check the machine's clock.
     CertificateDatesInvalid,
 
-    /// A certificate from the source, or the installed one, has expired.
+    /// The certificate from the source, or the installed certificate, has expired.
     ///
-    /// Sources `signer`, `certManager` and `localCa`: run `kraftlet renew`. Other sources: replace the certificate
-    /// there, then run `kraftlet renew`.
+    /// With the `signer`, `certManager` and `localCa` sources, run `kraftlet renew`. With other sources, replace the
+    /// certificate at the source, then run `kraftlet renew`.
     CertificateExpired,
 
-    /// The node's certificate, or a CA above it, expires within 30 days, or in proportion if its lifetime is less than a
-    /// year. The message has its subject and the time.
+    /// The node's certificate, or a CA in its chain, expires within 30 days. If its lifetime is less than a year, this
+    /// period is proportionally shorter. The message shows the subject and the expiry time.
     ///
-    /// The node's certificate: check that its source renews it. `kubectl kraftlet status` shows the last renewal. A CA
-    /// certificate: [replace the CA](../how-to/own-ca.md#replace-a-ca-that-expires) before that time.
+    /// For the node's certificate, check that its source renews it. `kubectl kraftlet status` shows the last renewal.
+    /// For a CA certificate, [replace the CA](../how-to/own-ca.md#replace-a-ca-that-expires) before it expires.
     CertificateExpiresSoon,
 
     /// The certificate files changed each time they were read.
     ///
-    /// Find out what rewrites the folder continuously.
+    /// Find out what keeps rewriting the folder.
     CertificateFolderChanging,
 
     /// A file or response contains no valid certificate.
     ///
-    /// Replace the certificate that the message names.
+    /// Replace the certificate named in the message.
     CertificateInvalid,
 
-    /// The file has a certificate signing request, not a certificate.
+    /// The file contains a certificate signing request instead of a certificate.
     ///
-    /// Put the issued certificate there.
+    /// Put the issued certificate in the file.
     CertificateIsCsr,
 
     /// The file contains no certificate.
     ///
-    /// Put the certificates there as PEM text.
+    /// Put the certificates in the file, in PEM format.
     CertificateMissing,
 
     /// kraftlet could not create a certificate.
@@ -95,12 +96,12 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Check the clocks of this machine and of the issuer.
     CertificateNotYetValid,
 
-    /// The CertificateRequest of cert-manager was denied.
+    /// The cert-manager CertificateRequest was denied.
     ///
-    /// Check the approval policy of cert-manager.
+    /// Check cert-manager's approval policy.
     CertificateRequestDenied,
 
-    /// The issuer of cert-manager could not issue the certificate.
+    /// The cert-manager issuer could not issue the certificate.
     ///
     /// Run `kubectl describe certificaterequest`.
     CertificateRequestFailed,
@@ -110,46 +111,47 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Read the cause in the message. Often the issuer does not allow a name or the lifetime in the settings.
     CertificateRequestInvalid,
 
-    /// cert-manager has not issued the certificate in time.
+    /// cert-manager did not issue the certificate in time.
     ///
-    /// Check that the request is approved and the issuer is ready. If it still stays pending, delete it with `kubectl delete
-    /// certificaterequest`; the agent creates another one.
+    /// Check that the request is approved and the issuer is ready. If the request stays pending, delete it with
+    /// `kubectl delete certificaterequest`. The agent then creates a new request.
     CertificateRequestPending,
 
     /// A certificate, or a file of certificates, is too large.
     ///
-    /// Check that the file is the right one. Remove certificates that are not needed.
+    /// Check that you are using the right file. Remove certificates that are not needed.
     CertificateTooLarge,
 
-    /// A certificate is in the chain twice.
+    /// A certificate appears twice in the chain.
     ///
-    /// Remove the second one from the file.
+    /// Remove the duplicate from the file.
     ChainCertificateDuplicate,
 
     /// The chain ends with an expired certificate that Kafka does not need, usually a cross-certificate.
     ///
-    /// Remove it from the file. Old clients may reject the chain.
+    /// Remove that certificate from the file. Otherwise old clients may reject the chain.
     ChainCertificateUnneeded,
 
-    /// A CA in the chain forbids this certificate by its name constraints, path length or policy constraints, or a
+    /// The certificate violates the name constraints, path length or policy constraints of a CA in the chain, or a
     /// critical policy has a qualifier.
     ///
-    /// Have the certificate issued by another CA, or without what the message names.
+    /// Get the certificate from a different CA, or reissue it without the item named in the message.
     ChainConstraintViolated,
 
     /// The issuer of a certificate is neither in the chain nor in the truststore.
     ///
-    /// Add missing intermediate certificates after the leaf. If the truststore has another CA, run `kraftlet renew`.
+    /// Add the missing intermediate certificates after the leaf. If the truststore contains a different CA, run
+    /// `kraftlet renew`.
     ChainIncomplete,
 
-    /// The chain of the certificate does not verify.
+    /// The certificate chain cannot be verified.
     ///
-    /// Read the cause in the message. Have the certificate issued again.
+    /// Read the cause in the message, and reissue the certificate.
     ChainNotVerified,
 
-    /// The file has a certificate that did not issue the one before it.
+    /// The file contains a certificate that is not the issuer of the preceding certificate.
     ///
-    /// Remove it, or sort the file: leaf first, then each issuer.
+    /// Remove that certificate, or reorder the file: the leaf first, then each issuer.
     ChainOutOfOrder,
 
     /// The certificates were in the wrong order. kraftlet has sorted them.
@@ -157,40 +159,40 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Nothing urgent. Correct the order at the source.
     ChainReordered,
 
-    /// A certificate has a signature algorithm that is not supported.
+    /// A certificate uses an unsupported signature algorithm.
     ///
-    /// Have it issued again with SHA-256 or better.
+    /// Reissue the certificate with SHA-256 or stronger.
     ChainSignatureAlgorithmUnsupported,
 
-    /// The signature of a certificate is not from the CA that it names.
+    /// A certificate was not signed by the CA that it lists as its issuer.
     ///
-    /// Check whether the CA was replaced by one with the same name.
+    /// Check whether the CA was replaced by a new CA with the same name.
     ChainSignatureInvalid,
 
-    /// The extended key usage of a certificate in the chain lacks TLS servers or clients. For a CA this is a warning,
-    /// because Java ignores it.
+    /// The extended key usage of a certificate in the chain does not include TLS server or TLS client authentication.
+    /// For a CA this is only a warning, because Java ignores the extended key usage of CAs.
     ///
-    /// Have it issued again with both usages.
+    /// Reissue the certificate with both usages.
     ChainUsageNotAllowed,
 
-    /// The certificate does not allow use as a TLS client.
+    /// The certificate cannot be used for TLS client authentication.
     ///
-    /// Have it issued again with the usage `client auth`.
+    /// Reissue the certificate with the usage `client auth`.
     ClientAuthMissing,
 
-    /// A certificate has a critical extension that Java does not know or cannot parse. The message has its OID.
+    /// A certificate has a critical extension that Java does not support or cannot parse. The message shows its OID.
     ///
-    /// Have it issued again without that extension, or with it not critical.
+    /// Reissue the certificate without that extension, or mark the extension as non-critical.
     CriticalExtensionUnsupported,
 
-    /// A certificate signing request has more than a public key.
+    /// A certificate signing request contains more than a public key.
     ///
-    /// Send a request with nothing but the key and, for a client, its common name.
+    /// Send a request that contains only the key and, for a client, its common name.
     CsrContentNotAllowed,
 
     /// A certificate signing request cannot be read.
     ///
-    /// Send one PEM block `CERTIFICATE REQUEST`.
+    /// Send a single `CERTIFICATE REQUEST` PEM block.
     CsrInvalid,
 
     /// A certificate signing request is not signed with its own key.
@@ -200,132 +202,133 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
 
     /// A certificate signing request is too large.
     ///
-    /// Send a request with nothing but the key.
+    /// Send a request that contains only the key.
     CsrTooLarge,
 
     /// The certificate does not allow digital signatures, which TLS needs.
     ///
-    /// Have it issued again with the key usage `digital signature`.
+    /// Reissue the certificate with the key usage `digital signature`.
     DigitalSignatureNotAllowed,
 
-    /// The certificate source could not be read, because of an internal error.
+    /// The certificate source could not be read because of an internal error.
     ///
-    /// The agent tries again. If it lasts, restart the pod and report a bug.
+    /// The agent retries. If the problem persists, restart the pod and report a bug.
     FetchFailed,
 
     /// The certificate source did not respond in time.
     ///
-    /// Check the source. The agent tries again.
+    /// Check the source. The agent retries.
     FetchTimedOut,
 
     /// There is no fetched certificate to check, because of an internal error.
     ///
-    /// The agent tries again. If it lasts, report a bug.
+    /// The agent retries. If the problem persists, report a bug.
     FetchedCertificateMissing,
 
     /// A file that kraftlet needs is empty.
     ///
-    /// Check what writes the file, for example the Secret of cert-manager.
+    /// Check where the file comes from, for example cert-manager's Secret.
     FileEmpty,
 
     /// A file that kraftlet needs does not exist.
     ///
-    /// Check what writes the file, and that the Secret exists. If it has only keystores, [convert them to
-    /// PEM](conversion.md#keep-your-keystores).
+    /// Check where the file comes from, and that the Secret exists. If the Secret contains only keystores, [convert
+    /// them to PEM](conversion.md#keep-your-keystores).
     FileMissing,
 
-    /// A folder, socket or pipe is where kraftlet needs a file.
+    /// There is a folder, socket or pipe at a path where kraftlet needs a file.
     ///
     /// Correct the path or the mount.
     FileNotRegular,
 
-    /// A file is larger than a Secret can be.
+    /// A file exceeds the maximum size of a Secret.
     ///
-    /// Check that the path names the right file.
+    /// Check that the path points to the right file.
     FileTooLarge,
 
-    /// A file cannot be read. If the sidecar warns of `accepted-settings.json`, it runs on the mounted settings.
+    /// A file cannot be read. If this is the sidecar's warning about `accepted-settings.json`, the sidecar uses the
+    /// mounted settings instead.
     ///
-    /// Read the error in the message. Check path and permissions.
+    /// Read the error in the message. Check the path and the permissions.
     FileUnreadable,
 
-    /// The chain, or the names of the trusted CAs, exceed a limit of Java for handshakes. With the default limit Kafka
-    /// does not start.
+    /// The chain, or the list of trusted CA names, exceeds Java's size limit for handshakes. With the default limit,
+    /// Kafka does not start.
     ///
-    /// Trust only the CAs that issue nodes and clients, or shorten the chain. Otherwise raise the limit that the
-    /// message names, in Kafka and in its Java clients.
+    /// Trust only the CAs that issue node and client certificates, or shorten the chain. Otherwise raise the limit
+    /// named in the message, both in Kafka and in its Java clients.
     HandshakeTooLarge,
 
-    /// The certificate lacks a host name of the node.
+    /// The certificate does not cover one of the node's host names.
     ///
-    /// Have it issued again with the name that the message gives.
+    /// Reissue the certificate with the name shown in the message.
     HostNotCovered,
 
     /// Writing the certificate took too long.
     ///
-    /// Check the disk. The agent tries again.
+    /// Check the disk. The agent retries.
     InstallTimedOut,
 
     /// The issuer of a certificate in the chain is not a CA.
     ///
-    /// Have the certificate issued by a CA.
+    /// Use a certificate that is issued by a CA.
     IssuerNotCa,
 
-    /// The CA of the certificate is not in the truststore.
+    /// The certificate's CA is not in the truststore.
     ///
-    /// Add the CA to `ca.crt`, or name a file with it in `certificates.<name>.trust` in the settings. Otherwise use a
-    /// certificate of a trusted CA.
+    /// Add the CA to `ca.crt`, or list a file that contains it in `certificates.<name>.trust` in the settings.
+    /// Otherwise use a certificate from a trusted CA.
     IssuerNotTrusted,
 
-    /// The type of the key is not supported.
+    /// The key type is not supported.
     ///
-    /// Use ECDSA P-256 or P-384, or RSA of 2048 to 8192 bits. With the source `podCertificate`, RSA needs at least 3072
-    /// bits.
+    /// Use ECDSA P-256 or P-384, or RSA with 2048 to 8192 bits. With the `podCertificate` source, RSA needs at least
+    /// 3072 bits.
     KeyAlgorithmUnsupported,
 
-    /// A key file has several private keys.
+    /// A key file contains several private keys.
     ///
-    /// Leave only the right one.
+    /// Keep only the correct key.
     KeyAmbiguous,
 
-    /// The private key needs a password.
+    /// The private key is protected by a password.
     ///
-    /// Store it without a password.
+    /// Store the key without a password.
     KeyEncrypted,
 
     /// The private key cannot be read.
     ///
-    /// Store it again, as PEM text.
+    /// Store the key again, in PEM format.
     KeyInvalid,
 
-    /// The private key does not belong to the certificate.
+    /// The private key does not match the certificate.
     ///
-    /// Store both again together.
+    /// Store the certificate together with its matching key.
     KeyMismatch,
 
     /// The file contains no private key.
     ///
-    /// Put the key there as PEM text.
+    /// Put the key in the file, in PEM format.
     KeyMissing,
 
-    /// A key file is larger than any key.
+    /// A key file is too large to be a private key.
     ///
-    /// Check that the path names the right file.
+    /// Check that the path points to the right file.
     KeyTooLarge,
 
     /// The private key, or the key of a CA in the chain, is too short to be secure.
     ///
-    /// Use ECDSA P-256, or RSA of 3072 bits.
+    /// Use ECDSA P-256, or RSA with 3072 bits.
     KeyTooWeak,
 
-    /// The source issued a certificate that needs renewal at once.
+    /// The source issued a certificate that is already due for renewal.
     ///
-    /// Check the lifetime at the issuer, and whether its CA expires soon.
+    /// Check the lifetime configured at the issuer, and whether its CA expires soon.
     LeafAlreadyDue,
 
     /// The node's certificate is a CA certificate.
     ///
-    /// Have a certificate issued for the node.
+    /// Issue a separate certificate for the node.
     LeafIsCa,
 
     /// The certificate was renewed and is in use everywhere.
@@ -338,184 +341,187 @@ macro_rules! certificates { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Nothing.
     LeafVerified,
 
-    /// All listeners use the new certificate. Some clients inside Kafka use the old one until Kafka restarts.
+    /// All listeners use the new certificate. Some clients inside Kafka use the old certificate until Kafka restarts.
     ///
-    /// Restart before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     ListenersRenewed,
 
-    /// The check whether the other nodes accept the new certificate took too long.
+    /// Checking whether the other nodes accept the new certificate took too long.
     ///
-    /// Check the other nodes. The agent tries again.
+    /// Check the other nodes. The agent retries.
     PeerCheckTimedOut,
 
-    /// The check of a new certificate took too long.
+    /// Checking a new certificate took too long.
     ///
-    /// Check the load of the machine. The agent tries again.
+    /// Check the load on the machine. The agent retries.
     PreflightTimedOut,
 
-    /// A property of Kafka maps the certificate's subject to another principal. The message names the property.
+    /// A Kafka property maps the certificate's subject to a different principal. The message names the property.
     /// kraftlet does not check that this principal is a super user.
     ///
     /// Check that the mapped principal is in `superUsers` in the settings. In attach mode, check Kafka's `super.users`.
     PrincipalNotChecked,
 
-    /// The certificate's subject is not a super user. The node could not work with the others.
+    /// The certificate's subject is not a super user, so the node would be unable to work with the other nodes.
     ///
-    /// Add the principal in the message to `superUsers` in the settings. Or have the certificate issued with a subject
-    /// that the message lists as a super user. A certificate without a subject needs a `commonName`.
+    /// Add the principal shown in the message to `superUsers` in the settings, or reissue the certificate with a
+    /// subject that the message lists as a super user. A certificate without a subject needs a `commonName`.
     PrincipalNotSuperUser,
 
-    /// A private key is in a file for public certificates.
+    /// A file meant for public certificates contains a private key.
     ///
-    /// Remove it, and replace the key: others may have read it.
+    /// Remove the key from the file, and replace it with a new key, because others may have read it.
     PrivateKeyExposed,
 
-    /// The operating system provides no random numbers.
+    /// The operating system does not provide random numbers.
     ///
-    /// Check the machine and the security policy of the container.
+    /// Check the machine and the container's security policy.
     RandomNumbersUnavailable,
 
-    /// Kafka did not complete the reload of the certificate in time.
+    /// Kafka did not finish reloading the certificate in time.
     ///
-    /// Check that Kafka responds. The agent tries again.
+    /// Check that Kafka responds. The agent retries.
     ReloadTimedOut,
 
     /// Restoring the previous certificate took too long.
     ///
-    /// Check the disk. The agent tries again.
+    /// Check the disk. The agent retries.
     RollbackTimedOut,
 
-    /// The certificate does not allow use as a TLS server.
+    /// The certificate cannot be used for TLS server authentication.
     ///
-    /// Have it issued again with the usage `server auth`.
+    /// Reissue the certificate with the usage `server auth`.
     ServerAuthMissing,
 
     /// A certificate is signed with MD5 or SHA-1.
     ///
-    /// Have it issued again with SHA-256 or better.
+    /// Reissue the certificate with SHA-256 or stronger.
     SignatureWeak,
 
-    /// A new certificate is due, but the source still has the old one.
+    /// The certificate is due for renewal, but the source still provides the old certificate.
     ///
-    /// Check what renews the source, for example cert-manager. To return to an older certificate on purpose, run
-    /// `kraftlet renew`.
+    /// Check the tool that renews the source, for example cert-manager. To deliberately go back to an older
+    /// certificate, run `kraftlet renew`.
     SourceNotRenewed,
 
-    /// The new certificate does not work, and there is no previous one to restore.
+    /// The new certificate does not work, and there is no previous certificate to restore.
     ///
     /// Correct the certificate at its source, then run `kraftlet renew`.
     StoreBackupMissing,
 
     /// A keystore or truststore cannot be written as PKCS12.
     ///
-    /// Read the error in the message. If it lasts, set `certificates.<name>.store: pem` in the settings.
+    /// Read the error in the message. If the problem persists, set `certificates.<name>.store: pem` in the settings.
     StoreEncodingFailed,
 
-    /// An internal error ended a step of the renewal.
+    /// A renewal step failed because of an internal error.
     ///
-    /// The agent tries again. If it lasts, report a bug.
+    /// The agent retries. If the problem persists, report a bug.
     TaskResultUnexpected,
 
-    /// With the cipher suites and protocols of a listener and this key, Kafka or the agent can make no handshake.
+    /// Kafka or the agent cannot complete a handshake with this key and the listener's cipher suites and protocols.
     ///
-    /// Correct `ssl.cipher.suites`, `ssl.enabled.protocols` or `ssl.protocol`, or use a key of the kind that the suites
-    /// need.
+    /// Correct `ssl.cipher.suites`, `ssl.enabled.protocols` or `ssl.protocol`, or use a key type that the cipher suites
+    /// support.
     TlsAlgorithmsUnusable,
 
     /// The certificate cannot be used for a TLS connection.
     ///
-    /// Read the cause in the message. Have the certificate issued again.
+    /// Read the cause in the message, and reissue the certificate.
     TlsConfigurationInvalid,
 
     /// A trusted certificate is not a CA, or Java cannot parse it.
     ///
-    /// Replace or remove the certificate that the message names. With cert-manager, give the CA `isCA: true` and a
-    /// `commonName`.
+    /// Replace or remove the certificate named in the message. With cert-manager, set `isCA: true` and a `commonName`
+    /// on the CA.
     TrustAnchorInvalid,
 
-    /// There is no CA certificate to verify others with.
+    /// There is no CA certificate for verifying other certificates.
     ///
-    /// Put the CA into `ca.crt`, or name a file in `certificates.<name>.trust` in the settings.
+    /// Add the CA to `ca.crt`, or list a CA file in `certificates.<name>.trust` in the settings.
     TrustAnchorsMissing,
 
-    /// The check whether Kafka uses the new certificate took too long.
+    /// Checking whether Kafka uses the new certificate took too long.
     ///
-    /// Check that Kafka responds. The agent tries again.
+    /// Check that Kafka responds. The agent retries.
     VerificationTimedOut,
 
-    // **CA rotation.** All nodes trust both CAs, then all get new certificates, then the old CA is removed.
+    // **CA rotation.** First all nodes trust both CAs. Then all nodes get new certificates, and finally the old CA is
+    // removed.
 
-    /// The node gets a certificate of the new CA.
+    /// The node is getting a certificate from the new CA.
     ///
     /// Nothing.
     LeafReplacing,
 
-    /// The node installs the new CA beside the old one.
+    /// The node is installing the new CA alongside the old CA.
     ///
     /// Nothing.
     NewCaInstalling,
 
-    /// Some nodes do not trust the new CA yet, or are unreachable. The rotation waits.
+    /// The rotation is waiting, because some nodes do not trust the new CA yet or are unreachable.
     ///
-    /// Check the nodes that the message names.
+    /// Check the nodes named in the message.
     NewCaNotTrusted,
 
-    /// Some nodes still use certificates of the old CA, or are unreachable. The rotation waits.
+    /// The rotation is waiting, because some nodes still use certificates from the old CA or are unreachable.
     ///
-    /// Check the nodes that the message names.
+    /// Check the nodes named in the message.
     OldCaInUse,
 
-    /// The old CA is no longer trusted. With `reload: engine`, its connections are ended.
+    /// The old CA is no longer trusted. With `reload: engine`, connections that use its certificates are closed.
     ///
     /// Nothing.
     OldCaRemoved,
 
-    /// The node removes the old CA.
+    /// The node is removing the old CA.
     ///
     /// Nothing.
     OldCaRemoving,
 
-    /// Clients may still have certificates of the old CA, so it stays trusted until it expires.
+    /// Clients may still have certificates from the old CA, so that CA stays trusted until it expires.
     ///
-    /// When all clients have new certificates, run `kubectl kraftlet forget-old-trust --certificate <name>`. Repeat it
-    /// if an agent restarts before the CA is removed.
+    /// When all clients have new certificates, run `kubectl kraftlet forget-old-trust --certificate <name>`. Run it
+    /// again if an agent restarts before the CA is removed.
     OldCaRetained,
 
-    /// Some nodes use certificates of the old CA until Kafka restarts.
+    /// Some nodes use certificates from the old CA until Kafka restarts.
     ///
-    /// `kubectl kraftlet restart --only-pending`
+    /// Run `kubectl kraftlet restart --only-pending`.
     RestartNeededForLeaf,
 
-    /// Some nodes trust the new CA only after a restart of Kafka.
+    /// Some nodes will trust the new CA only after Kafka restarts.
     ///
-    /// Run `kubectl kraftlet restart --only-pending`, but only while the source or `certificates.<name>.trust` has the
-    /// old CA: a restarted node must still trust the others.
+    /// Run `kubectl kraftlet restart --only-pending`, but only while the source or `certificates.<name>.trust` contains
+    /// the old CA, because a restarted node must still trust the other nodes.
     RestartNeededForTrust,
 
-    /// The CA was replaced while a certificate was being renewed. The agent fetches another one.
+    /// The CA was replaced while a certificate was being renewed. The agent fetches a new certificate.
     ///
     /// Nothing.
     SourceCaChanged,
 
-    /// A listener that has super users trusts another CA than the nodes' issuer. That CA can issue a certificate with the
-    /// subject of a super user.
+    /// A listener that allows super users trusts a CA other than the nodes' issuer. That CA can issue a certificate
+    /// with the subject of a super user.
     ///
-    /// Trust it only on a listener with `allowSuperUsers: false`: see [Clients of other CAs](../how-to/other-clients.md#clients-of-other-cas).
+    /// Trust that CA only on a listener with `allowSuperUsers: false`. See [Clients of other
+    /// CAs](../how-to/other-clients.md#clients-of-other-cas).
     SuperUsersFromOtherCa,
 
-    /// The nodes trust a CA above their issuer. Every CA below it can issue a certificate of a node.
+    /// The nodes trust a CA that is higher in the chain than their issuer. Every CA below it can issue a node
+    /// certificate.
     ///
     /// Make the issuer the only trust anchor, [with the signer](../how-to/own-ca.md#what-the-nodes-trust) or [with another
     /// source](certificate-sources.md#intermediate-cas).
     TrustAnchorAboveIssuer,
 
-    /// The old and new CAs together are more than the 300 that a truststore may have.
+    /// The old and new CAs together exceed the limit of 300 per truststore.
     ///
-    /// Find the CAs that issued none of the certificates in use. Remove them from `ca.crt` at the source, and from
+    /// Find the CAs that did not issue any certificate in use. Remove them from `ca.crt` at the source, and from
     /// `certificates.<name>.trust`.
     TrustAnchorLimitExceeded,
 
-    /// No CA rotation is in progress. As the result of `forget-old-trust`: no CA was removed.
+    /// No CA rotation is in progress. As a result of `forget-old-trust`, this reason means that no CA was removed.
     ///
     /// Nothing. If the old CA is still trusted, [remove it from the source
     /// first](../how-to/own-ca.md#what-the-nodes-trust).

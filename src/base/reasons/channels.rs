@@ -1,27 +1,27 @@
 //! # Channels
 //!
-//! A channel is a listener of Kafka with TLS, or a client inside Kafka that connects to other nodes with TLS. "Leaf" is
-//! the node's own certificate.
+//! A channel is a Kafka listener that uses TLS, or a client inside Kafka that connects to other nodes with TLS. In the
+//! name of a reason, "Leaf" means the node's own certificate.
 
 macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// No active controller responded to the request to reload a certificate.
     ///
-    /// Check the quorum. The agent tries again.
+    /// Check the quorum. The agent retries.
     ActiveControllerNotResponding,
 
-    /// The PEM files beside a keystore have another certificate than the keystore.
+    /// The PEM files next to a keystore contain a different certificate from the keystore.
     ///
-    /// Write both from the same certificate.
+    /// Generate the keystore and the PEM files from the same certificate.
     AdjacentPemMismatch,
 
-    /// The keystore cannot be opened. kraftlet assumes that the PEM files beside it have the same certificate.
+    /// The keystore cannot be opened. kraftlet assumes that the PEM files next to it contain the same certificate.
     ///
-    /// Nothing, if the same tool writes both.
+    /// Nothing, if the same tool writes the keystore and the PEM files.
     AdjacentPemNotVerified,
 
-    /// The listener presents the new leaf without its intermediate certificates.
+    /// The listener presents the new certificate without its intermediate certificates.
     ///
-    /// Wait for the next attempt. If it lasts, restart Kafka.
+    /// Wait for the next attempt. If the problem persists, restart Kafka.
     ChainMismatch,
 
     /// A property refers to a key that is not in the file.
@@ -31,55 +31,58 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The properties have too many references to other files.
     ///
-    /// Reduce their number.
+    /// Reduce the number of references.
     ConfigProviderLimitExceeded,
 
-    /// A property refers to a provider that kraftlet cannot read.
+    /// A property refers to a config provider that kraftlet does not support.
     ///
     /// Use Kafka's file or directory provider for keystores.
     ConfigProviderUnsupported,
 
-    /// The new truststore lacks the CA of the leaf in use, so Kafka would reject the change.
+    /// The new truststore does not contain the CA of the certificate in use, so Kafka would reject the change.
     ///
-    /// Keep the old CA in the truststore until the leaf is replaced.
+    /// Keep the old CA in the truststore until the certificate is replaced.
     CurrentLeafNotTrusted,
 
     /// Kafka before 4.3 cannot reload the certificate of this controller.
     ///
-    /// Restart before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     DedicatedControllerNotReloadable,
 
-    /// kraftlet's jar in Kafka lists the loaded certificates in a report file. This file is incomplete.
+    /// The report file in which kraftlet's jar lists the certificates that Kafka has loaded is incomplete.
     ///
-    /// Wait. If it lasts, restart Kafka.
+    /// Wait. If the problem persists, restart Kafka.
     EngineReportIncomplete,
 
-    /// kraftlet's jar in Kafka lists the loaded certificates in a report file. The agent cannot parse this file.
+    /// The agent cannot parse the report file in which kraftlet's jar lists the certificates that Kafka has loaded.
     ///
-    /// Restart the pod. `init` then writes the jar of the agent's release. If it repeats, report a bug.
+    /// Restart the pod. `init` then writes the jar that matches the agent's release. If this happens again, report a
+    /// bug.
     EngineReportInvalid,
 
     /// Kafka has not reported which certificates it has loaded.
     ///
-    /// Wait while Kafka starts. If it lasts, check that kraftlet's jar is in `CLASSPATH`, and restart the pod.
+    /// Wait until Kafka has started. If the problem persists, check that kraftlet's jar is in `CLASSPATH`, and restart
+    /// the pod.
     EngineReportMissing,
 
-    /// kraftlet's jar in Kafka lists the loaded certificates in a report file. This file is too large.
+    /// The report file in which kraftlet's jar lists the certificates that Kafka has loaded is too large.
     ///
-    /// Restart the pod. If it repeats, report a bug.
+    /// Restart the pod. If this happens again, report a bug.
     EngineReportTooLarge,
 
-    /// kraftlet's jar in Kafka lists the loaded certificates in a report file. The agent cannot open or read this file.
+    /// The agent cannot open or read the report file in which kraftlet's jar lists the certificates that Kafka has
+    /// loaded.
     ///
-    /// Check the owner and the permissions of the file that the message names.
+    /// Check the owner and the permissions of the file named in the message.
     EngineReportUnreadable,
 
     /// Kafka has not loaded the installed certificate yet.
     ///
-    /// Wait a minute. If it lasts, restart Kafka.
+    /// Wait a minute. If the problem persists, restart Kafka.
     EngineStoresOutdated,
 
-    /// Kafka rejects the installed certificate and keeps the old one.
+    /// Kafka rejected the installed certificate and continues to use the old certificate.
     ///
     /// Read the cause in the message. Correct the certificate, then run `kraftlet renew`.
     EngineStoresRejected,
@@ -89,25 +92,27 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Restart Kafka after each renewal, or remove `ssl.engine.factory.class`.
     EngineUnknown,
 
-    /// The certificate is in the properties themselves. Kafka cannot reload it.
+    /// The certificate is inlined in the properties, so Kafka cannot reload it.
     ///
-    /// Restart after each renewal, or use keystore files.
+    /// Restart Kafka after each renewal, or use keystore files.
     InlinePemNotReloadable,
 
     /// Kafka is down or still starting. All its listeners refuse connections.
     ///
-    /// Run `kubectl kraftlet doctor`, which names why Kafka has ended. If Kafka recovers its logs, wait: a restart
-    /// begins the recovery again.
+    /// Run `kubectl kraftlet doctor`, which shows why Kafka exited. If Kafka is recovering its logs, wait: a restart
+    /// would start the recovery over.
     KafkaNotRunning,
 
-    /// The broker responds, but requests wait in its queue. It stays ready while it responds within 30 s.
+    /// The broker responds, but requests are waiting in its queue. It stays ready as long as it responds within 30
+    /// seconds.
     ///
-    /// Check its load, its CPU and its disks. Add brokers, or set quotas for clients. A restart moves the load to the other brokers.
+    /// Check the broker's load, CPU and disks. Add brokers, or set client quotas. A restart shifts the load to the
+    /// other brokers.
     KafkaSlow,
 
     /// Kafka started before the agent, so the certificate in use is not known.
     ///
-    /// Restart Kafka before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     KafkaStartNotObserved,
 
     /// It is not known whether this Kafka version can reload the certificate.
@@ -115,34 +120,34 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Set the annotation `kraftlet.dev/kafka-version`.
     KafkaVersionUnknown,
 
-    /// The new leaf lacks names of the old one, so Kafka would reject it.
+    /// The new certificate is missing some names of the old certificate, so Kafka would reject it.
     ///
-    /// Issue it with all old names, or set `ssl.allow.san.changes=true`.
+    /// Reissue the certificate with all the old names, or set `ssl.allow.san.changes=true`.
     LeafNamesMissing,
 
     /// Kafka still uses the previous certificate.
     ///
-    /// Wait a minute, then run `kraftlet renew`. If it lasts, restart Kafka.
+    /// Wait a minute, then run `kraftlet renew`. If the problem persists, restart Kafka.
     LeafOutdated,
 
-    /// Other nodes reject the leaf.
+    /// Other nodes reject the certificate.
     ///
     /// Check that their truststores contain its CA.
     LeafRejected,
 
-    /// Some connections get the new leaf, and some the old one.
+    /// Some connections get the new certificate, and others get the old certificate.
     ///
-    /// Wait a minute. If it lasts, restart Kafka.
+    /// Wait a minute. If the problem persists, restart Kafka.
     LeafReloadIncomplete,
 
-    /// The new leaf has another subject, so Kafka would reject it.
+    /// The new certificate has a different subject, so Kafka would reject it.
     ///
-    /// Issue it with the old subject, or set `ssl.allow.dn.changes=true`.
+    /// Reissue the certificate with the old subject, or set `ssl.allow.dn.changes=true`.
     LeafSubjectChanged,
 
-    /// The listener presents neither the new nor the previous leaf.
+    /// The listener presents neither the new nor the previous certificate.
     ///
-    /// Check that the address belongs to this pod, and which keystore the listener uses.
+    /// Check that the address belongs to this pod, and check which keystore the listener uses.
     LeafUnexpected,
 
     /// A listener accepts connections but does not respond in time.
@@ -153,54 +158,56 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// A listener has not presented a certificate since Kafka started.
     ///
-    /// Wait while Kafka starts. Then run `kraftlet doctor`.
+    /// Wait until Kafka has started, then run `kraftlet doctor`.
     ListenerNotVerified,
 
     /// A listener has no entry in `listener.security.protocol.map`.
     ///
-    /// Add the entry to the properties of Kafka.
+    /// Add the entry to Kafka's properties.
     ListenerProtocolUnknown,
 
     /// A listener refuses or closes connections.
     ///
-    /// Read the Kafka log of the pod. Check the network policy, and the Service, DNS record or route of an advertised address.
+    /// Read the pod's Kafka log, and check the network policy. For an advertised address, also check its Service, DNS
+    /// record or route.
     ListenerUnreachable,
 
-    /// The listeners do not present the new leaf yet. The clients inside Kafka load it together with them, so their
-    /// leaf is not known.
+    /// The listeners do not present the new certificate yet. The clients inside Kafka load it at the same time as the
+    /// listeners, so it is not known which certificate these clients use.
     ///
-    /// Wait a minute. If it lasts, look up the reason that `kubectl kraftlet status` shows for the listeners.
+    /// Wait a minute. If the problem persists, look up the reason that `kubectl kraftlet status` shows for the
+    /// listeners.
     ListenersOutdated,
 
-    /// The listener has the new leaf, but clients cannot connect. kraftlet restores the old leaf if it is still valid,
-    /// except in attach mode.
+    /// The listener has the new certificate, but clients cannot connect. Except in attach mode, kraftlet restores the
+    /// old certificate if it is still valid.
     ///
     /// Correct the certificate at its source.
     NewLeafHandshakeFailed,
 
-    /// The truststore lacks the CA of the new leaf, so Kafka would reject it.
+    /// The truststore does not contain the CA of the new certificate, so Kafka would reject the certificate.
     ///
-    /// Add the new CA to the truststore first, and keep the old one.
+    /// Add the new CA to the truststore first, and keep the old CA.
     NewLeafNotTrusted,
 
-    /// The listener presents the new leaf.
+    /// The listener presents the new certificate.
     ///
     /// Nothing.
     NewLeafPresented,
 
-    /// A property of Kafka has an invalid value.
+    /// A Kafka property has an invalid value.
     ///
-    /// Correct the property that the message names.
+    /// Correct the property named in the message.
     NodePropertyInvalid,
 
-    /// A required property of Kafka is missing.
+    /// A required Kafka property is missing.
     ///
     /// Check that the file is the `server.properties` of a KRaft node.
     NodePropertyMissing,
 
-    /// Kafka loads the certificate for connections to the controllers only at its start.
+    /// Kafka loads the certificate for connections to the controllers only at startup.
     ///
-    /// Restart before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     RaftClientNotReloadable,
 
     /// The node has no listener to which the agent can send the request to reload certificates.
@@ -208,48 +215,48 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Add a listener for brokers or clients to the settings, or set `reload: engine`.
     ReloadListenerMissing,
 
-    /// Only a restart of Kafka loads the new certificate.
+    /// Kafka must be restarted to load the new certificate.
     ///
-    /// Run `kubectl kraftlet restart --only-pending` before the time that `kubectl kraftlet status` shows. If it shows
-    /// no time, run it now. Do not restart while `doctor` reports `NodeDownAfterChange`.
+    /// Run `kubectl kraftlet restart --only-pending` before the time shown by `kubectl kraftlet status`. If no time is
+    /// shown, restart now. Do not restart while `doctor` reports `NodeDownAfterChange`.
     RestartNeeded,
 
-    /// The agent records in a file which certificates Kafka had at its last start. This file cannot be parsed.
+    /// The file in which the agent records the certificates that Kafka last started with cannot be parsed.
     ///
-    /// Restart Kafka before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     StartNoteInvalid,
 
-    /// The agent records in a file which certificates Kafka had at its last start. This file is too large.
+    /// The file in which the agent records the certificates that Kafka last started with is too large.
     ///
-    /// Restart Kafka before the time that `kubectl kraftlet status` shows.
+    /// Restart Kafka before the time shown by `kubectl kraftlet status`.
     StartNoteTooLarge,
 
     /// A keystore or truststore has no usable content.
     ///
-    /// Run `kraftlet renew`. If another tool writes the store, create it again there.
+    /// Run `kraftlet renew`. If another tool writes the store, recreate the store with that tool.
     StoreInvalid,
 
     /// The private key in the keystore cannot be read.
     ///
     /// Check `ssl.key.password` and `ssl.keystore.password`. Use PEM, JKS or PKCS12 with AES, or put `tls.crt` and
-    /// `tls.key` beside the keystore.
+    /// `tls.key` next to the keystore.
     StoreKeyUnreadable,
 
-    /// A listener uses TLS, but the properties name no keystore.
+    /// A listener uses TLS, but the properties do not specify a keystore.
     ///
     /// Set `ssl.keystore.location` for the listener.
     StoreNotConfigured,
 
-    /// A PKCS12 store cannot be opened: wrong password, old encryption, or damaged.
+    /// A PKCS12 store cannot be opened. The password is wrong, the encryption is outdated, or the file is corrupt.
     ///
-    /// Check the password. Create the store again with AES.
+    /// Check the password. Recreate the store with AES encryption.
     StoreNotOpened,
 
-    /// The store of an attached node is a copy from the start of its pod, or is mounted with a `subPath`. A renewed
-    /// Secret does not reach it.
+    /// The store of a node in attach mode was copied when its pod started, or is mounted with a `subPath`. The store is
+    /// not updated when the Secret is renewed.
     ///
-    /// Renew the Secret, and run `kubectl kraftlet restart` before the deadline. Or have Kafka [read the Secret
-    /// itself](../adopt/README.md#bitnamis-chart).
+    /// Renew the Secret, and run `kubectl kraftlet restart` before the deadline. Alternatively, configure Kafka to
+    /// [read the Secret directly](../adopt/README.md#bitnamis-chart).
     StoreNotUpdated,
 
     /// The properties have no password for a PKCS12 store.
@@ -257,13 +264,13 @@ macro_rules! channels { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Set `ssl.keystore.password` or `ssl.truststore.password`.
     StorePasswordMissing,
 
-    /// A store is neither PEM, PKCS12 nor JKS.
+    /// A store is not in PEM, PKCS12 or JKS format.
     ///
-    /// Create it again in one of these formats.
+    /// Recreate the store in one of these formats.
     StoreTypeUnknown,
 
-    /// Keystore or truststore changed while they were checked.
+    /// The keystore or truststore changed while it was being checked.
     ///
-    /// Wait. If it lasts, find out what rewrites them.
+    /// Wait. If the problem persists, find out what keeps rewriting the stores.
     StoresChanging,
 }}}

@@ -1,129 +1,134 @@
 //! # Command line
 
 macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// `kubectl kraftlet adopt` cannot carry over the part of the cluster that the message names.
+    /// `kubectl kraftlet adopt` cannot carry over the part of the cluster that is named in the message.
     ///
     /// See [what is not carried over](adoption.md#what-is-not-carried-over).
     AdoptionIncomplete,
 
-    /// `kubectl kraftlet adopt` cannot read a StatefulSet, a pod, or the properties of its Kafka.
+    /// `kubectl kraftlet adopt` cannot read a StatefulSet, a pod, or the pod's Kafka properties.
     ///
-    /// Start all pods, and check your permissions. An error of kubectl is above the message.
+    /// Start all pods, and check your permissions. Any error from kubectl is printed above the message.
     AdoptionSourceUnreadable,
 
-    /// The command would send an order to several agents. Each accepts orders only from inside its own pod.
+    /// The command would send a request to several agents, but each agent accepts such requests only from inside its
+    /// own pod.
     ///
     /// To renew certificates, run `kubectl kraftlet renew --all`. Run other commands in each pod, without `--all`.
     AgentAddressDuplicate,
 
-    /// The address does not present a certificate of the agent's node.
+    /// The server at this address does not present a certificate of the agent's node.
     ///
-    /// Check that the address is right.
+    /// Check that the address is correct.
     AgentNotAuthenticated,
 
     /// The agent does not respond in time.
     ///
-    /// Check the container `kraftlet` of the pod and the network.
+    /// Check the pod's `kraftlet` container and the network.
     AgentNotResponding,
 
-    /// The agent does not run. Certificates are not renewed, and the pod is not ready.
+    /// The agent is not running. Certificates are not renewed, and the pod is not ready.
     ///
-    /// Run `kubectl describe pod`, and read the log of the container `kraftlet`.
+    /// Run `kubectl describe pod`, and read the log of the `kraftlet` container.
     AgentNotRunning,
 
     /// The agent refused the request. The message ends with the agent's reason.
     ///
-    /// Look up that reason here.
+    /// Look up that reason on this page.
     AgentRequestRejected,
 
-    /// The response is not from an agent, or from one of another release.
+    /// The response is not from an agent, or is from an agent of a different release.
     ///
     /// Check the address. Run the command with the same release of kraftlet as the agent.
     AgentResponseInvalid,
 
-    /// There is no connection to the agent.
+    /// The command cannot connect to the agent.
     ///
-    /// Check that the pod runs, and the network policy.
+    /// Check that the pod is running, and check the network policy.
     AgentUnreachable,
 
-    /// `kubectl kraftlet rotate-ca` cannot create the next CA: the source is not the signer, or the CA is yours.
+    /// `kubectl kraftlet rotate-ca` cannot create the next CA, because the source is not the signer or because you
+    /// provide your own CA.
     ///
-    /// Follow the steps that are printed, or [Use your own CA](../how-to/own-ca.md).
+    /// Follow the printed steps, or see [Use your own CA](../how-to/own-ca.md).
     CaNotManaged,
 
-    /// `kubectl kraftlet rotate-ca --trusted-outside` finds no next CA that clients could trust.
+    /// `kubectl kraftlet rotate-ca --trusted-outside` found no next CA for clients to trust.
     ///
     /// Start the rotation without the flag, and [give the clients the next
     /// CA](../how-to/rotate-ca.md#clients-without-the-sidecar).
     CaRotationNotStarted,
 
-    /// `kubectl kraftlet rotate-ca` still waits for the nodes or clients that it names.
+    /// `kubectl kraftlet rotate-ca` timed out while waiting for the nodes or clients that it lists.
     ///
-    /// [Give them what they need](../how-to/rotate-ca.md), and run the command again.
+    /// [Update those nodes or clients](../how-to/rotate-ca.md), and run the command again.
     CaRotationTimedOut,
 
-    /// `kubectl kraftlet client` issues no certificate, because no listener for clients asks for a client certificate.
+    /// `kubectl kraftlet client` does not issue a certificate, because no client listener requests a client
+    /// certificate.
     ///
-    /// Set `clientAuth: required` in the settings, for a TLS listener for clients. Clients that log in with SASL need
-    /// no certificate.
+    /// Set `clientAuth: required` on a TLS client listener in the settings. Clients that authenticate with SASL do not
+    /// need a certificate.
     ClientCertificatesIgnored,
 
-    /// The namespace has no such cluster, or several.
+    /// The namespace has no matching cluster, or has several clusters.
     ///
     /// Set `--namespace` and `--cluster`.
     ClusterNotFound,
 
-    /// `kubectl kraftlet remove` deletes nothing of a cluster that runs or is only stopped, nor a claim that is in use.
+    /// `kubectl kraftlet remove` does not delete anything from a cluster that is running or merely stopped, and does
+    /// not delete a PVC that is in use.
     ///
     /// [Uninstall the cluster](../how-to/stop-enlarge-remove.md#remove-a-cluster) first.
     ClusterStillInstalled,
 
     /// All StatefulSets of the cluster have 0 replicas. Its disks and its CA are kept.
     ///
-    /// Nothing, or [start it](../how-to/stop-enlarge-remove.md#stop-and-start).
+    /// Nothing, or [start the cluster](../how-to/stop-enlarge-remove.md#stop-and-start).
     ClusterStopped,
 
-    /// The command failed without a more exact reason.
+    /// The command failed, and there is no more specific reason.
     ///
     /// Read the message.
     CommandFailed,
 
-    /// A signal, such as Ctrl-C, ended the command.
+    /// The command was interrupted by a signal, such as Ctrl-C.
     ///
     /// Run it again if needed.
     CommandInterrupted,
 
-    /// Kubernetes has not completed a step of `stop`, `start`, `enlarge` or `remove` in time.
+    /// Kubernetes did not complete a step of `stop`, `start`, `enlarge` or `remove` in time.
     ///
-    /// Repair what the message names, and run the command again.
+    /// Fix the problem described in the message, and run the command again.
     CommandTimedOut,
 
-    /// `kubectl kraftlet enlarge` cannot give the disks that size, or does not know which disks are meant. In `doctor`: a
-    /// claim has less than it requests.
+    /// `kubectl kraftlet enlarge` cannot expand the disks to that size, or cannot determine which disks to expand. In
+    /// `doctor`, this reason means that a PVC has less capacity than it requests.
     ///
-    /// Do what the message names. If the storage cannot grow, [add a pool](../scaling.md) with larger disks, and remove
-    /// the old one.
+    /// Follow the instructions in the message. If the storage cannot be expanded, [add a pool](../scaling.md) with
+    /// larger disks, and remove the old pool.
     DisksNotEnlarged,
 
-    /// `kubectl kraftlet drain` was given pods that a smaller StatefulSet would not remove.
+    /// `kubectl kraftlet drain` was given pods that would not be removed by scaling the StatefulSet down.
     ///
-    /// Name the last pods of one StatefulSet, without a gap. To give a broker a new disk, see [Replace a lost machine
+    /// Specify the last pods of one StatefulSet, without gaps. To give a broker a new disk, see [Replace a lost machine
     /// or disk](../how-to/replace-a-disk.md).
     DrainedPodsNotLast,
 
-    /// `kraftlet new-cluster --local` got an empty path, or the current folder no longer exists.
+    /// `kraftlet new-cluster --local` was given an empty path, or the current folder no longer exists.
     ///
-    /// Give the full path of the folder.
+    /// Specify the folder's full path.
     FolderInvalid,
 
-    /// `kubectl` does not run or has ended.
+    /// `kubectl` cannot be started or has exited.
     ///
     /// Read its error in the message. Try `kubectl get pods`.
     KubectlFailed,
 
     /// `kubectl kraftlet log-level` has changed the log level of an agent.
     ///
-    /// Nothing. After `debug`, set `info` again: the agent logs several lines each second.
+    /// Nothing. After using `debug`, set the level back to `info`, because at debug level the agent logs several lines
+    /// per second.
     LogLevelChanged,
 
     /// `init`, `sidecar`, `webhook` and `signer` need Linux.
@@ -131,14 +136,14 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Run the command in a pod. `kraftlet explain` prints what `init` would do.
     OperatingSystemUnsupported,
 
-    /// The agent did not complete the order. The message ends with the agent's reason.
+    /// The agent did not complete the request. The message ends with the agent's reason.
     ///
-    /// Look up that reason here.
+    /// Look up that reason on this page.
     OrderFailed,
 
-    /// The order was not completed in time. The agent continues.
+    /// The request did not complete in time. The agent continues to work on it.
     ///
-    /// Check `kraftlet status`, or raise `--timeout`.
+    /// Check `kraftlet status`, or increase `--timeout`.
     OrderTimedOut,
 
     /// The output cannot be written.
@@ -146,74 +151,75 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Check the disk or the program that reads the output. Redirect the output of `engine-jar` to a file.
     OutputFailed,
 
-    /// `kubectl kraftlet client` would print a private key on the screen.
+    /// `kubectl kraftlet client` would print a private key to the terminal.
     ///
-    /// Run the command that is printed.
+    /// Run the suggested command.
     OutputIsTerminal,
 
-    /// The files of the pod are not on this machine.
+    /// The pod's files are not on this machine.
     ///
     /// Run the command in the pod.
     PodFilesNotLocal,
 
-    /// `kubectl kraftlet signer policy` cannot parse the policy in the ConfigMap `kraftlet-trust`. The policy says
+    /// `kubectl kraftlet signer policy` cannot parse the policy in the ConfigMap `kraftlet-trust`. The policy defines
     /// which certificates the signer issues.
     ///
     /// Run the command with the same release of kraftlet as the signer.
     PolicyInvalid,
 
-    /// `kubectl kraftlet signer policy` finds no policy for the cluster in the ConfigMap `kraftlet-trust`.
+    /// `kubectl kraftlet signer policy` found no policy for the cluster in the ConfigMap `kraftlet-trust`.
     ///
-    /// Wait until the signer has issued the first certificate of the cluster. A cluster that does not use the signer
-    /// has no policy.
+    /// Wait until the signer has issued the cluster's first certificate. A cluster that does not use the signer has no
+    /// policy.
     PolicyMissing,
 
-    /// The agents could not complete what `kubectl kraftlet scale` would begin: the quorum is static, the cluster is
-    /// not marked as formed, or the settings have `manual` in `membership`.
+    /// The agents would be unable to complete the change that `kubectl kraftlet scale` starts: the quorum is static,
+    /// the cluster is not marked as formed, or the settings have `manual` in `membership`.
     ///
-    /// [Make the quorum dynamic](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one), or change
-    /// that setting.
+    /// [Make the quorum dynamic](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one), or change the
+    /// setting concerned.
     PoolNotScalable,
 
-    /// The port cannot be opened, usually because another process uses it.
+    /// The port cannot be opened, usually because another process is using it.
     ///
-    /// End that process, or choose another port.
+    /// Stop that process, or choose another port.
     PortInUse,
 
-    /// The API server does not forward the port of the pod.
+    /// The API server does not forward the pod's port.
     ///
-    /// Check your permission for `pods/portforward`, and that the pod runs.
+    /// Check that you have permission for `pods/portforward`, and that the pod is running.
     PortNotForwarded,
 
-    /// No replica can be moved to the broker now. The message has the cause.
+    /// No replica can be moved to the broker at the moment. The message shows the cause.
     ///
     /// Look up the cause in [If the cluster does not change](scaling.md#if-the-cluster-does-not-change).
     RebalanceBlocked,
 
     /// A broker did not get its share of the replicas in time. The moves in progress continue.
     ///
-    /// Run the command again, or raise `--timeout`.
+    /// Run the command again, or increase `--timeout`.
     RebalanceTimedOut,
 
-    /// `replace` cannot show that the next step is safe: the machine may still run, the disk may have the last copy of
-    /// something, or the cluster cannot be observed.
+    /// `replace` cannot verify that the next step is safe: the machine may still be running, the disk may hold the last
+    /// copy of some data, or the cluster's state cannot be read.
     ///
-    /// Do what the message names, then run the command again.
+    /// Follow the instructions in the message, then run the command again.
     ReplacementBlocked,
 
-    /// The new node did not vote, or its replicas were not in sync, in time. The replacement continues.
+    /// The new node did not become a voter in time, or its replicas did not get in sync in time. The replacement
+    /// continues.
     ///
-    /// Run the command again, or raise `--timeout`.
+    /// Run the command again, or increase `--timeout`.
     ReplacementTimedOut,
 
-    /// The restart cannot continue, because an agent does not report its state, or a pod would not start again.
+    /// The restart cannot continue, because an agent does not report its state, or a pod would fail to restart.
     ///
-    /// Correct what the message names, then run the command again.
+    /// Fix the problem described in the message, then run the command again.
     RestartBlocked,
 
-    /// A pod could not stop, or was not ready again, in time.
+    /// A pod could not be stopped in time, or did not become ready again in time.
     ///
-    /// Repair what the message names. Then continue with the command that is printed.
+    /// Fix the problem described in the message, then continue with the printed command.
     RestartTimedOut,
 
     /// The process cannot start its tasks, usually for lack of memory or file descriptors.
@@ -221,19 +227,19 @@ macro_rules! command_line { ($($earlier:tt)*) => { collect_reasons! { $($earlier
     /// Raise the limits of the container or shell.
     RuntimeFailed,
 
-    /// A node was not drained, or not ready, in time. The agents continue.
+    /// A node was not drained in time, or did not become ready in time. The agents continue to work on the change.
     ///
-    /// Repair what the message names. Then run the command again.
+    /// Fix the problem described in the message, then run the command again.
     ScaleTimedOut,
 
-    /// The pod has no annotation with the name of its settings.
+    /// The pod does not have the annotation that names its settings.
     ///
-    /// Set `kraftlet.dev/cluster` on the pods of the StatefulSet.
+    /// Set `kraftlet.dev/cluster` on the StatefulSet's pods.
     SettingsAnnotationMissing,
 
     /// The process cannot receive signals.
     ///
-    /// Start it again. Check the security policy of the container.
+    /// Start the process again. Check the container's security policy.
     SignalHandlerFailed,
 
     /// `kubectl kraftlet upgrade` was not confirmed, so it changed nothing.

@@ -1,94 +1,98 @@
 //! # Signer
 //!
-//! The signer issues certificates to pods. If it is down, running nodes keep their certificates until these expire.
+//! The signer issues certificates to pods. If it is down, running nodes keep using their certificates until the
+//! certificates expire.
 
 macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
-    /// The signer has created the CA of a cluster that had no published trust anchors.
+    /// The signer has created a CA for a cluster that had no published trust anchors.
     ///
-    /// For a new cluster, [back it up](../how-to/back-up-and-restore.md). For a cluster that has run before, restore its CA from
-    /// a backup at once, because clients do not trust the new CA.
+    /// For a new cluster, [back up the CA](../how-to/back-up-and-restore.md). For a cluster that has run before,
+    /// restore its CA from a backup immediately, because clients do not trust the new CA.
     CaCreated,
 
-    /// A Secret with a CA of yours is incomplete, fails the trial, or has a retired key. The signer continues with the
-    /// CA that it has imported before.
+    /// The Secret with your own CA is incomplete, fails the signer's test issuance, or contains a retired key. The
+    /// signer continues to use the CA that it imported earlier.
     ///
-    /// Correct that Secret before the present CA expires: [Use your own CA](../how-to/own-ca.md#if-the-signer-refuses-a-ca).
+    /// Correct the Secret before the current CA expires. See [Use your own
+    /// CA](../how-to/own-ca.md#if-the-signer-refuses-a-ca).
     CaInputRefused,
 
-    /// A namespace has too many CAs, or too many are [set aside](../how-to/back-up-and-restore.md#cas-that-are-set-aside) for
-    /// one cluster.
+    /// A namespace has too many CAs, or too many CAs are [set
+    /// aside](../how-to/back-up-and-restore.md#cas-that-are-set-aside) for one cluster.
     ///
-    /// Delete the Secrets of clusters that no longer exist, in the namespace `kraftlet-ca`.
+    /// In the `kraftlet-ca` namespace, delete the Secrets of clusters that no longer exist.
     CaLimitExceeded,
 
-    /// The signer lacks the CA of a cluster that has run, or whose trust anchors are published, or it has only
-    /// [an older one](../how-to/back-up-and-restore.md#an-old-backup). It issues no certificates for that cluster.
+    /// The signer does not have the CA of a cluster that has run before or has published trust anchors, or the signer
+    /// has only [an older CA](../how-to/back-up-and-restore.md#an-old-backup). It issues no certificates for that
+    /// cluster.
     ///
-    /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or order a new one. For a removed cluster, [delete the trust
-    /// anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster). For [a CA in
+    /// [Restore the CA](../how-to/back-up-and-restore.md#restore), or request a new CA. If the cluster was removed,
+    /// [delete the trust anchors](../how-to/stop-enlarge-remove.md#remove-a-cluster). For [a CA in
     /// `kraftlet-system`](backups.md#cas-in-kraftlet-system), set `migrateCas: true`.
     CaLost,
 
-    /// The signer has copied the Secret of a CA from the namespace of an earlier installation.
+    /// The signer has copied a CA's Secret from the namespace of an earlier installation.
     ///
-    /// Back up the copy, then [delete the former Secret](backups.md#cas-in-kraftlet-system).
+    /// Back up the copy, then [delete the old Secret](backups.md#cas-in-kraftlet-system).
     CaMigrated,
 
-    /// The order of a new CA is for other trust anchors than the published ones, or `kraftlet.dev/restore` names no CA
-    /// that is set aside for this cluster.
+    /// The request for a new CA refers to trust anchors that differ from the published trust anchors, or
+    /// `kraftlet.dev/restore` does not name a CA that is set aside for this cluster.
     ///
-    /// Restore the CA. To replace it, [order again](backups.md#order-a-new-ca). Remove the order from
+    /// Restore the CA. To replace it, [request a new CA again](backups.md#order-a-new-ca). Remove the request from any
     /// manifests that a tool applies.
     CaOrderMismatch,
 
-    /// The signer has created a new CA: as a person has ordered, or for [a new cluster with the names of an earlier
-    /// one](backups.md#a-new-cluster-with-the-same-names).
+    /// The signer has created a new CA, either at an administrator's request or for [a new cluster with the same names
+    /// as an earlier cluster](backups.md#a-new-cluster-with-the-same-names).
     ///
-    /// If the cluster was restored, [give it its former id](backups.md#if-a-pod-waits-after-a-restore), and its CA
-    /// returns. Otherwise [give each client](backups.md#order-a-new-ca) the new CA and a new certificate.
+    /// If the cluster was restored, [give it its previous id](backups.md#if-a-pod-waits-after-a-restore), and the
+    /// signer uses its previous CA again. Otherwise [give each client](backups.md#order-a-new-ca) the new CA and a new
+    /// certificate.
     CaReplaced,
 
-    /// A CA that was set aside signs again, because its cluster has returned or a person has ordered it.
+    /// A CA that was set aside is in use again, because its cluster has returned or an administrator requested it.
     ///
     /// [Back up the CAs](../how-to/back-up-and-restore.md#back-up).
     CaRestored,
 
-    /// A cluster has two CAs, and the published one is in the namespace of an earlier installation.
+    /// A cluster has two CAs, and the published CA is in the namespace of an earlier installation.
     ///
     /// Set [`migrateCas: true`](backups.md#cas-in-kraftlet-system). To keep the published CA, delete the Secret in
-    /// `kraftlet-ca`. To change to the other CA, delete the Secret in `kraftlet-system`.
+    /// `kraftlet-ca`. To switch to the other CA, delete the Secret in `kraftlet-system`.
     CaSecretConflict,
 
-    /// The Secret with the CA is a copy from another cluster.
+    /// The CA's Secret was copied from another cluster.
     ///
-    /// If no node uses this CA, [order a new CA](backups.md#order-a-new-ca). To keep it as your own CA,
-    /// remove the annotation `kraftlet.dev/ca`. The signer then never replaces it.
+    /// If no node uses this CA, [request a new CA](backups.md#order-a-new-ca). To keep it as your own CA, remove the
+    /// `kraftlet.dev/ca` annotation. The signer then never replaces it.
     CaSecretCopied,
 
-    /// A newer release of kraftlet has written the Secret with the CA.
+    /// The CA's Secret was written by a newer release of kraftlet.
     ///
-    /// Run that release, or restore the Secret from a backup that is older than the upgrade.
+    /// Run that release, or restore the Secret from a backup taken before the upgrade.
     CaSecretFormatUnsupported,
 
-    /// The Secret with the CA has no `tls.crt` or no `tls.key`.
+    /// The CA's Secret is missing `tls.crt` or `tls.key`.
     ///
     /// Restore the Secret from a backup.
     CaSecretIncomplete,
 
-    /// The signer has no CA for the certificate of a client.
+    /// The signer has no CA to issue a client certificate with.
     ///
-    /// Start a node first. If the cluster's certificates do not come from the signer, name the Secret of their CA with
+    /// Start a node first. If the cluster's certificates do not come from the signer, specify their CA's Secret with
     /// `--ca-secret`.
     CaSecretMissing,
 
-    /// The Secret with the CA has no label that marks it as a CA.
+    /// The CA's Secret does not have the label that marks it as a CA.
     ///
-    /// Set the label `kraftlet.dev/component: signer-ca`, if it is the right Secret.
+    /// If it is the right Secret, set the label `kraftlet.dev/component: signer-ca`.
     CaSecretNotLabeled,
 
-    /// The signer keeps a CA that it does not use, and cannot tell whether this cluster needs it.
+    /// The signer is keeping a CA that it does not use, and cannot determine whether this cluster needs that CA.
     ///
-    /// If the clients of the cluster trust that CA, [bring it back](../how-to/back-up-and-restore.md#cas-that-are-set-aside).
+    /// If the cluster's clients trust that CA, [restore it](../how-to/back-up-and-restore.md#cas-that-are-set-aside).
     CaSetAside,
 
     /// The signer has issued a certificate.
@@ -98,78 +102,80 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The certificate would be valid for less than an hour.
     ///
-    /// Check whether the CA expires soon. Raise the lifetime in the settings.
+    /// Check whether the CA expires soon. Increase the lifetime in the settings.
     CertificateLifetimeTooShort,
 
-    /// According to the settings, this certificate comes from another source.
+    /// The settings specify a different source for this certificate.
     ///
     /// Correct the source in the settings, or recreate the pod.
     CertificateSourceMismatch,
 
     /// There is no certificate with this name in the settings.
     ///
-    /// In a command: use a name from `certificates` in the settings. In the log of a pod: the settings have changed
-    /// since it started, so recreate the pod.
+    /// If a command reports this reason, use a name from `certificates` in the settings. If it appears in a pod's log,
+    /// the settings have changed since the pod started, so recreate the pod.
     CertificateUnknown,
 
-    /// The sidecar of an application cannot renew or write its files, or has none yet.
+    /// An application's sidecar cannot renew or write its files, or has no files yet.
     ///
-    /// Read the log of the container `kraftlet-client`, or of `kraftlet-client-init` if the pod has not started. Both
-    /// try again.
+    /// Read the log of the `kraftlet-client` container, or of `kraftlet-client-init` if the pod has not started. Both
+    /// containers retry.
     ClientFilesNotWritten,
 
-    /// The sidecar of an application has installed a new certificate.
+    /// An application's sidecar has installed a new certificate.
     ///
-    /// Nothing with Java and the jar. Other clients must [read it](../how-to/applications.md#3-use-the-files).
+    /// Nothing for Java clients that use kraftlet's jar. Other clients must [load the new
+    /// certificate](../how-to/applications.md#3-use-the-files).
     ClientLeafInstalled,
 
-    /// The name of an application's certificate would be too long, would have the name of the nodes or of a super user,
-    /// or follows from `"*"` and is the `commonName` of another entry.
+    /// The name in an application's certificate would be too long, or would match the name of the nodes or of a super
+    /// user. This reason is also reported if the name is derived from a `"*"` entry and is the `commonName` of another
+    /// entry.
     ///
-    /// Give its service account an entry with a `commonName` in `clients.allow`.
+    /// Add an entry with a `commonName` for the application's service account to `clients.allow`.
     ClientNameNotPermitted,
 
-    /// The settings that the pod of an application names do not exist, are invalid, do not list its service account, or
-    /// are used by no pod of the cluster.
+    /// The settings that an application's pod refers to do not exist, are invalid, do not list the pod's service
+    /// account, or are not used by any pod of the cluster.
     ///
-    /// Check the annotation `kraftlet.dev/client`, and [allow the service
-    /// account](../how-to/applications.md#1-allow-the-service-account). The pod tries again.
+    /// Check the `kraftlet.dev/client` annotation, and [allow the service
+    /// account](../how-to/applications.md#1-allow-the-service-account). The pod retries.
     ClientNotAllowed,
 
-    /// The sidecar of an application listens on its port.
+    /// An application's sidecar is listening on its port.
     ///
     /// Nothing.
     ClientSidecarStarted,
 
-    /// The sidecar of an application has installed other trust anchors.
+    /// An application's sidecar has installed new trust anchors.
     ///
-    /// Nothing with Java and the jar. librdkafka needs a restart only if a new root has the subject of the old one. Other
-    /// clients must read them.
+    /// Nothing for Java clients that use kraftlet's jar. librdkafka needs a restart only if a new root has the same
+    /// subject as the old root. Other clients must load the new trust anchors.
     ClientTrustInstalled,
 
-    /// The API server has no ClusterTrustBundles. The signer publishes its CAs in ConfigMaps only.
+    /// The API server does not support ClusterTrustBundles. The signer publishes its CAs only in ConfigMaps.
     ///
-    /// Nothing, unless you use the source `podCertificate`.
+    /// Nothing, unless you use the `podCertificate` source.
     ClusterTrustBundlesUnsupported,
 
-    /// The pod uses another type of key than the settings require.
+    /// The pod's key type differs from the type that the settings require.
     ///
-    /// Recreate the pod, so that it gets the present settings.
+    /// Recreate the pod, so that it gets the current settings.
     KeyAlgorithmMismatch,
 
-    /// This replica of the signer is now the active one.
+    /// This signer replica is now the active replica.
     ///
     /// Nothing.
     LeadershipAcquired,
 
-    /// This replica of the signer is no longer the active one.
+    /// This signer replica is no longer the active replica.
     ///
     /// Nothing, unless no other replica is active.
     LeadershipLost,
 
-    /// The settings have a longer lifetime than the signer permits.
+    /// The lifetime in the settings is longer than the signer permits.
     ///
-    /// Shorten it, or raise `--max-leaf-lifetime` of the signer (`signing.maxLeafLifetime` in its chart).
+    /// Shorten the lifetime, or raise the signer's `--max-leaf-lifetime` (`signing.maxLeafLifetime` in its chart).
     LifetimeNotPermitted,
 
     /// The certificate would have too many names.
@@ -177,15 +183,15 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Remove names from the settings.
     NameLimitExceeded,
 
-    /// The pod may not have a certificate with this name.
+    /// The pod is not allowed to have a certificate with this name.
     ///
-    /// Remove the name, or allow it in the value `allowedNames` of kraftlet's chart or in the annotation
-    /// `kraftlet.dev/allowed-names` of the Secret with the CA.
+    /// Remove the name, or allow it in the `allowedNames` value of kraftlet's chart or in the
+    /// `kraftlet.dev/allowed-names` annotation of the CA's Secret.
     NameNotPermitted,
 
-    /// The new CA issues certificates. The old one stays trusted until its last certificate has expired.
+    /// The new CA now issues certificates. The old CA stays trusted until its last certificate has expired.
     ///
-    /// Run `kubectl kraftlet client` for each client again, and back up the CA.
+    /// Run `kubectl kraftlet client` again for each client, and back up the CA.
     NextCaActive,
 
     /// The signer has created the next CA.
@@ -193,77 +199,78 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Nothing.
     NextCaCreated,
 
-    /// Nodes now also trust the next CA. The message has the time from which it issues certificates.
+    /// The nodes now also trust the next CA. The message shows when that CA starts to issue certificates.
     ///
-    /// Give `<cluster>.truststore.pem` of the ConfigMap `kraftlet-trust` to all clients before that time, or run `kubectl kraftlet client` for them
-    /// again.
+    /// Before that time, distribute `<cluster>.truststore.pem` from the ConfigMap `kraftlet-trust` to all clients, or
+    /// run `kubectl kraftlet client` again for each client.
     NextCaTrusted,
 
-    /// A request with the pod's token did not come from an IP address of the pod. The token may be stolen.
+    /// A request with the pod's token did not come from one of the pod's IP addresses. The token may have been stolen.
     ///
-    /// If the pod has just got a new IP address, wait. Otherwise [find the
+    /// If the pod has just received a new IP address, wait. Otherwise [find the
     /// sender](../runbooks.md#a-token-from-another-address).
     PodAddressMismatch,
 
     /// The pod has no IP address yet.
     ///
-    /// Wait. The pod tries again automatically.
+    /// Wait. The pod retries automatically.
     PodAddressUnknown,
 
-    /// The request contradicts the pod: another node or service account.
+    /// The node or service account in the request does not match the pod.
     ///
     /// Check which process sent it.
     PodMismatch,
 
-    /// The pod's name does not follow from its StatefulSet.
+    /// The pod's name does not match its StatefulSet.
     ///
-    /// Create the pod with the StatefulSet.
+    /// Create the pod through the StatefulSet.
     PodNameMismatch,
 
     /// There is no such pod, or it was replaced.
     ///
-    /// Check name and namespace.
+    /// Check the name and the namespace.
     PodNotFound,
 
-    /// The pod lacks an annotation for kraftlet, or was created without kraftlet's containers.
+    /// The pod is missing a kraftlet annotation, or was created without kraftlet's containers.
     ///
-    /// Set the annotation that the message names, or run `kubectl kraftlet check`. Then recreate the pod.
+    /// Set the annotation named in the message, or run `kubectl kraftlet check`. Then recreate the pod.
     PodNotInjected,
 
-    /// The pod is being deleted or has ended. `doctor` reports it a minute after the end of the grace period.
+    /// The pod is being deleted or has terminated. `doctor` reports this reason a minute after the grace period
+    /// expires.
     ///
-    /// Nothing, unless `doctor` reports it. Then check the pod's machine and its finalizers.
+    /// Nothing, unless `doctor` reports it. In that case, check the pod's machine and the pod's finalizers.
     PodTerminating,
 
     /// The pod has no CA to verify the signer with.
     ///
-    /// Install the signer, then recreate the pod. If it is installed, read its log. `kraftlet inject` needs
-    /// [`--signer-ca`](annotations.md#injection).
+    /// Install the signer, then recreate the pod. If the signer is already installed, read its log. `kraftlet inject`
+    /// needs [`--signer-ca`](annotations.md#injection).
     SignerCaMissing,
 
-    /// This replica of the signer is not the active one.
+    /// This signer replica is not the active replica.
     ///
-    /// Nothing: the pod tries another replica. If it lasts, check the signer's pods.
+    /// Nothing. The pod tries another replica. If the problem persists, check the signer's pods.
     SignerNotLeader,
 
     /// The signer does not respond in time.
     ///
-    /// Check the signer's pods. An agent tries again.
+    /// Check the signer's pods. The agent retries.
     SignerNotResponding,
 
     /// The signer's own certificate is not trusted.
     ///
-    /// Check that the address is the signer's. If its CA was replaced, recreate the pod.
+    /// Check that the address belongs to the signer. If the signer's CA was replaced, recreate the pod.
     SignerNotTrusted,
 
     /// The signer refused to issue a certificate. The message ends with the signer's reason.
     ///
-    /// Look up that reason here.
+    /// Look up that reason on this page.
     SignerRequestRejected,
 
     /// The response is not from a signer.
     ///
-    /// Check the address of the signer.
+    /// Check the signer's address.
     SignerResponseInvalid,
 
     /// The signer has started.
@@ -276,14 +283,14 @@ macro_rules! signer { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Check the signer's pods, its Service and the network policy.
     SignerUnreachable,
 
-    /// The pod or the client may not have a certificate with this subject.
+    /// The pod or client is not allowed to have a certificate with this subject.
     ///
-    /// Allow it in the annotation `kraftlet.dev/allowed-names` of the Secret with the CA.
+    /// Allow the subject in the `kraftlet.dev/allowed-names` annotation of the CA's Secret.
     SubjectNotPermitted,
 
     /// The pod's token is invalid or expired.
     ///
-    /// Wait: Kubernetes renews it. If it lasts, recreate the pod.
+    /// Wait for Kubernetes to renew the token. If the problem persists, recreate the pod.
     TokenInvalid,
 
     /// The request has no token.

@@ -1,69 +1,71 @@
 //! # Webhook and injection
 //!
-//! The webhook rejects a pod or a change for most of these. If the last column names the annotation
-//! `kraftlet.dev/accept`, set it to get a warning instead. It goes on the pod, unless the row names another object.
+//! For most of these reasons, the webhook rejects the pod or the change. If the last column mentions the
+//! `kraftlet.dev/accept` annotation, you can set it to get a warning instead. Set the annotation on the pod, unless the
+//! row names another object.
 
 macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// An annotation of the pod has an invalid value.
     ///
-    /// Correct the annotation that the message names.
+    /// Correct the annotation named in the message.
     AnnotationInvalid,
 
-    /// A change of the settings is admitted, but can interrupt nodes or clients. The webhook cannot see whether it does.
+    /// A change to the settings is admitted, but it may disrupt nodes or clients. The webhook cannot determine whether
+    /// it will.
     ///
-    /// Check the condition in the message. If it does not hold, revert the change.
+    /// Check the condition described in the message. If it is not met, revert the change.
     ChangeNeedsCare,
 
-    /// After this change of the settings, a restarted node could not work with the others.
+    /// After this change to the settings, a restarted node would be unable to work with the other nodes.
     ///
-    /// Follow the stages in the message, or [accept the change](settings.md#how-settings-change).
+    /// Make the change in the stages listed in the message, or [accept the change](settings.md#how-settings-change).
     ChangeNeedsStages,
 
-    /// A changed setting does not change the running cluster, not even after a restart.
+    /// A changed setting has no effect on the running cluster, even after a restart.
     ///
-    /// The message says what to do instead.
+    /// The message explains what to do instead.
     ChangeWithoutEffect,
 
-    /// The change would give a StatefulSet other `volumeClaimTemplates`. Kubernetes refuses that too, but tools with a
-    /// "force" option answer its refusal by deleting all pods.
+    /// The change would modify a StatefulSet's `volumeClaimTemplates`. Kubernetes also rejects this, but tools with a
+    /// "force" option respond to that rejection by deleting all pods.
     ///
-    /// [Enlarge the disks](../how-to/stop-enlarge-remove.md#enlarge-the-disks), or move the nodes to a new pool. To
+    /// [Expand the volumes](../how-to/stop-enlarge-remove.md#enlarge-the-disks), or move the nodes to a new pool. To
     /// leave the decision to Kubernetes, set `kraftlet.dev/accept: ClaimsChanged` on the StatefulSet.
     ClaimsChanged,
 
-    /// The variable `CLASSPATH` of the Kafka container uses `valueFrom`, so kraftlet cannot add its jar.
+    /// The Kafka container's `CLASSPATH` variable uses `valueFrom`, so kraftlet cannot add its jar.
     ///
     /// Give the variable a plain `value`, or set `reload: adminApi` in the settings.
     ClassPathUnsupported,
 
-    /// The CA for client certificates of the API server cannot be used.
+    /// The CA for verifying the API server's client certificate cannot be used.
     ///
-    /// Correct the file that `--client-ca` of the webhook names.
+    /// Correct the file passed to the webhook's `--client-ca` option.
     ClientCaInvalid,
 
-    /// The pod of an application has a container, volume or mount with a name that its sidecar needs.
+    /// An application's pod has a container, volume or mount with a name that kraftlet's sidecar needs.
     ///
-    /// Rename or remove the one that the message names.
+    /// Rename or remove the container, volume or mount named in the message.
     ClientSidecarConflict,
 
-    /// The change would give a running cluster another id.
+    /// The change would give a running cluster a different id.
     ///
-    /// Restore the old `clusterId`, or the old name of the cluster.
+    /// Restore the previous `clusterId`, or the cluster's previous name.
     ClusterIdChanged,
 
-    /// The command of the Kafka container does not use the `server.properties` of kraftlet.
+    /// The Kafka container's command does not use the `server.properties` that kraftlet writes.
     ///
     /// Remove `command` and `args`, or set `kraftlet.dev/accept: CommandMismatch`.
     CommandMismatch,
 
     /// The pod has no Kafka container with the expected name.
     ///
-    /// Name it with the annotation `kraftlet.dev/container`.
+    /// Specify the container's name in the `kraftlet.dev/container` annotation.
     ContainerNotFound,
 
     /// The Kafka container runs as root.
     ///
-    /// Set `runAsUser` to a number above 0.
+    /// Set `runAsUser` to a number greater than 0.
     ContainerRunsAsRoot,
 
     /// Kafka's data is on a volume that is deleted with the pod.
@@ -71,68 +73,69 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Use a persistent volume, or set `kraftlet.dev/accept: DiskEphemeral`.
     DiskEphemeral,
 
-    /// The image declares a `VOLUME` between the mount of a disk and a log directory. containerd mounts an empty folder
-    /// there, so Kafka does not see the disk. For a pod, and with `formed: true`, this is a warning.
+    /// The image declares a `VOLUME` at a path between a disk's mount point and a log directory. containerd mounts an
+    /// empty folder there, so Kafka does not see the disk. This is only a warning for a pod, and with `formed: true`.
     ///
-    /// Mount the disk at the path in the message. If it has data, add the `subPath` that leads there, such as `data`.
-    /// With CRI-O, you can set `kraftlet.dev/accept: DiskHiddenByImage`.
+    /// Mount the disk at the path shown in the message. If the disk already has data, add the `subPath` that points to
+    /// the data, such as `data`. With CRI-O, you can set `kraftlet.dev/accept: DiskHiddenByImage`.
     DiskHiddenByImage,
 
-    /// An eviction or a step of a rolling update is refused, because Kafka runs and the webhook cannot find out whether
-    /// the pod is needed. `doctor` also reports a namespace that the webhook could not
+    /// An eviction or a rolling update step is rejected, because Kafka is running and the webhook cannot determine
+    /// whether the pod is needed. `doctor` also reports this reason for a namespace that the webhook could not
     /// [guard](../how-to/restart-nodes.md#guard-a-namespace).
     ///
-    /// Let the webhook [reach the agent](../how-to/restart-nodes.md#before-a-drain), or [stop the pod
+    /// Allow the webhook to [reach the agent](../how-to/restart-nodes.md#before-a-drain), or [stop the pod
     /// anyway](../how-to/restart-nodes.md#stop-a-pod-anyway).
     DisruptionUnchecked,
 
-    /// An eviction or a step of a rolling update is refused, because partitions or the quorum need the pod, another pod
-    /// is stopping, or the pod [could not start again](rules.md#pods-that-could-not-start-again).
-    /// `restart` ends with it in the last case.
+    /// An eviction or a rolling update step is rejected, because partitions or the quorum need the pod, another pod is
+    /// stopping, or the pod [would fail to restart](rules.md#pods-that-could-not-start-again). In the last case,
+    /// `restart` also fails with this reason.
     ///
-    /// Wait; the request is repeated. If it lasts, run `kubectl kraftlet doctor`, or [stop the pod
+    /// Wait, because the request is retried. If the problem persists, run `kubectl kraftlet doctor`, or [stop the pod
     /// anyway](../how-to/restart-nodes.md#stop-a-pod-anyway).
     DisruptionUnsafe,
 
     /// kraftlet does not recognize the Kafka image, so its start script or its user is not known.
     ///
-    /// If the image is based on a [known one](annotations.md), set the annotation `kraftlet.dev/image-profile` to
-    /// `apache`, `confluent`, `bitnami` or `kubedb`. Otherwise set `command` and `runAsUser` of the Kafka container.
+    /// If the image is based on a [known image](annotations.md), set the `kraftlet.dev/image-profile` annotation to
+    /// `apache`, `confluent`, `bitnami` or `kubedb`. Otherwise set `command` and `runAsUser` on the Kafka container.
     ImageUnknown,
 
     /// The manifests have no StatefulSet to add kraftlet to.
     ///
-    /// Set the annotation `kraftlet.dev/inject: "true"` on its pods.
+    /// Set the annotation `kraftlet.dev/inject: "true"` on the StatefulSet's pods.
     InjectionNotRequested,
 
-    /// The pod has a cluster label that names another cluster.
+    /// The pod's cluster label refers to a different cluster.
     ///
-    /// Correct or remove the label that the message names.
+    /// Correct or remove the label named in the message.
     LabelMismatch,
 
-    /// After this change of the settings, the nodes would not find their metadata log or some of their replicas. Or
-    /// `init` has found partitions beside an empty log directory, or the settings lack a directory that the broker had.
+    /// After this change to the settings, the nodes would not find their metadata log or some of their replicas. This
+    /// reason is also reported if `init` finds partitions next to an empty log directory, or if the settings omit a
+    /// directory that the broker used before.
     ///
-    /// Keep the directory. If it is empty, or only the path of its mount changes, [accept the
-    /// change](repairs.md#remove-a-log-directory). For another cluster, [roll
+    /// Keep the directory. If it is empty, or if only its mount path changes, [accept the
+    /// change](repairs.md#remove-a-log-directory). If the data belongs to another cluster, [roll
     /// back](../how-to/own-statefulset.md#if-the-cluster-had-data).
     LogDirsChanged,
 
-    /// A manifest is not valid YAML, cannot be changed, or exceeds a [limit](checks.md#limits).
+    /// A manifest is not valid YAML, cannot be modified, or exceeds a [limit](checks.md#limits).
     ///
-    /// Correct the lines that the message names.
+    /// Correct the lines listed in the message.
     ManifestInvalid,
 
     /// The Kafka container has no volume for a path in the settings, or for `kraftlet.dev/server-properties`.
     ///
-    /// Mount a volume there, or correct the path. A mount that another webhook adds, such as Vault's agent injector, does
-    /// not count. Take such certificates from [cert-manager or a Secret](../certificates.md).
+    /// Mount a volume there, or correct the path. A mount added by another webhook, such as Vault's agent injector,
+    /// does not count. Get such certificates from [cert-manager or a Secret](../certificates.md) instead.
     MountMissing,
 
-    /// A volume is mounted with `subPathExpr`, which the agent cannot use. Or `scramUsersFolder` is mounted with a
+    /// A volume is mounted with `subPathExpr`, which the agent cannot use, or `scramUsersFolder` is mounted with a
     /// `subPath`, which Kubernetes never updates.
     ///
-    /// Mount the whole volume. For other paths than `scramUsersFolder`, `subPath` works too.
+    /// Mount the whole volume. For paths other than `scramUsersFolder`, `subPath` also works.
     MountUnsupported,
 
     /// The namespace of the pods is not known.
@@ -140,53 +143,56 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Set `--namespace`, or `namespace` in the settings.
     NamespaceUnknown,
 
-    /// The change would give running nodes other ids, or replace pods with others.
+    /// The change would give running nodes different ids, or replace the pods with different pods.
     ///
-    /// Restore the old node ids in the settings, or `spec.ordinals.start` of the StatefulSet.
+    /// Restore the previous node ids in the settings, or the StatefulSet's previous `spec.ordinals.start`.
     NodeIdsChanged,
 
-    /// The StatefulSet would lose a pod that still has replicas or a vote, or the webhook cannot query the pod's agent.
+    /// The StatefulSet would lose a pod that still has replicas or is still a voter, or the webhook cannot query the
+    /// pod's agent.
     ///
     /// Wait for [the drain](../scaling.md#remove-nodes). If the agent cannot be queried, see [Remove a pod that
     /// cannot be drained](scaling.md#remove-a-pod-that-cannot-be-drained).
     NodeNotDrained,
 
-    /// The node has left the settings, and its pod still runs. The evidence has the replicas or the vote that it still
-    /// has.
+    /// The node was removed from the settings, but its pod is still running. The evidence shows which replicas it still
+    /// has, or that it is still a voter.
     ///
-    /// `kubectl kraftlet scale` completes the removal. With the present number of pods, it keeps the node.
+    /// Run `kubectl kraftlet scale` to complete the removal. To keep the node, run the command with the current number
+    /// of pods.
     NodeRemovalUnfinished,
 
-    /// The ordinals of a StatefulSet are not those of its pool, so none of its pods would be a voter of the static
-    /// quorum.
+    /// A StatefulSet's ordinals do not match the ordinals of its pool, so none of its pods would be a voter in the
+    /// static quorum.
     ///
-    /// Give `spec.ordinals.start` of the StatefulSet and `ordinalsStart` of the pool the same value.
+    /// Set the StatefulSet's `spec.ordinals.start` and the pool's `ordinalsStart` to the same value.
     OrdinalsMismatch,
 
     /// The pod does not belong to a StatefulSet, so it has no node id.
     ///
-    /// Create the pod with a StatefulSet. A pod from a backup waits until its StatefulSet is restored too.
+    /// Create the pod through a StatefulSet. A pod that is restored from a backup waits until its StatefulSet is
+    /// restored too.
     PodOwnerMissing,
 
     /// The pod has too many containers, volumes or variables.
     ///
-    /// Reduce what the message names.
+    /// Reduce the number of the items named in the message.
     PodTooLarge,
 
-    /// The settings would change from a static quorum to a dynamic one. If the quorum is still static, its controllers
-    /// would lose their votes at their next restart.
+    /// The settings would change from a static quorum to a dynamic quorum. If the running quorum is still static, its
+    /// controllers would lose their votes at their next restart.
     ///
-    /// Follow the [steps to a dynamic
-    /// quorum](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never
-    /// run, only set `kraftlet.dev/accept: QuorumTypeChanged` on the ConfigMap.
+    /// Follow the [steps for migrating to a dynamic
+    /// quorum](../how-to/without-helm.md#change-a-static-quorum-into-a-dynamic-one). If the cluster has never run, you
+    /// only need to set `kraftlet.dev/accept: QuorumTypeChanged` on the ConfigMap.
     QuorumTypeChanged,
 
-    /// The StatefulSet would have fewer pods than its pool in the settings. The replicas and votes of the stopped nodes
-    /// would be missing. With `whenScaled: Delete`, Kubernetes would also delete their disks, so no stop is accepted.
+    /// The StatefulSet would have fewer pods than its pool in the settings, so the replicas and votes of the stopped
+    /// nodes would be missing. With `whenScaled: Delete`, Kubernetes would also delete their disks, so stopping the
+    /// nodes is never allowed.
     ///
-    /// [Remove the nodes](../scaling.md#remove-nodes), [stop them for a
-    /// while](restarts.md#stop-nodes-for-a-while), or [stop the
-    /// cluster](../how-to/stop-enlarge-remove.md#stop-and-start).
+    /// [Remove the nodes](../scaling.md#remove-nodes), [stop them temporarily](restarts.md#stop-nodes-for-a-while), or
+    /// [stop the cluster](../how-to/stop-enlarge-remove.md#stop-and-start).
     ReplicasBelowSettings,
 
     /// The StatefulSet has more controllers than its pool in the settings, and the quorum is static.
@@ -194,64 +200,65 @@ macro_rules! webhook { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Change `replicas` in the settings first, then in the StatefulSet.
     ReplicasMismatch,
 
-    /// The StatefulSet has an `updateStrategy` that kraftlet does not know, such as `Recreate`.
+    /// The StatefulSet has an `updateStrategy` that kraftlet does not support, such as `Recreate`.
     ///
     /// Use `RollingUpdate` or `OnDelete`.
     UpdateStrategyUnsupported,
 
-    /// A label of the webhook's metrics: a request was no admission review, was too large, or waited too long for
-    /// memory.
+    /// A request was not an admission review, was too large, or waited too long for memory. This reason appears as a
+    /// label in the webhook's metrics.
     ///
-    /// If an API server sent it, `kubectl` shows the cause. Otherwise another client calls the webhook: set
-    /// `--client-ca`.
+    /// If an API server sent the request, `kubectl` shows the cause. Otherwise another client is calling the webhook:
+    /// set `--client-ca`.
     ReviewUnreadable,
 
-    /// The agent does not start a drain for the webhook, because the settings in its pod do not have
+    /// The agent does not start the drain that the webhook requested, because the settings in its pod do not have
     /// `membership.scaleDown: auto`.
     ///
-    /// If you have just set it, wait two minutes. Otherwise use `kubectl kraftlet scale`.
+    /// If you have just changed this setting, wait two minutes. Otherwise use `kubectl kraftlet scale`.
     ScaleDownNotAutomatic,
 
-    /// The settings take a certificate from a Secret that the pod does not allow.
+    /// The settings take a certificate from a Secret that is not allowed for the pod.
     ///
-    /// Name the Secret in the annotation `kraftlet.dev/secrets`.
+    /// List the Secret in the `kraftlet.dev/secrets` annotation.
     SecretNotAllowed,
 
-    /// The Service name of the webhook is not valid.
+    /// The webhook's Service name is not valid.
     ///
-    /// Correct `--service` of the webhook.
+    /// Correct the webhook's `--service` option.
     ServiceInvalid,
 
-    /// StatefulSet and settings have different Services.
+    /// The StatefulSet and the settings refer to different Services.
     ///
-    /// Correct `service` in the settings. Kubernetes does not allow a change of `serviceName` in an existing
+    /// Correct `service` in the settings. Kubernetes does not allow you to change the `serviceName` of an existing
     /// StatefulSet.
     ServiceNameMismatch,
 
-    /// There is no ConfigMap with the settings, or it has no key `cluster.yaml`.
+    /// The ConfigMap with the settings does not exist, or has no `cluster.yaml` key.
     ///
-    /// Create it in the namespace of the pod. Check the annotation `kraftlet.dev/cluster`.
+    /// Create the ConfigMap in the pod's namespace. Check the `kraftlet.dev/cluster` annotation.
     SettingsMissing,
 
-    /// The settings of a namespace are read too often.
+    /// The settings in a namespace are being read too often.
     ///
-    /// Wait for the time in the message. Find out what creates so many pods.
+    /// Wait for the time shown in the message. Find out what is creating so many pods.
     SettingsReadLimitExceeded,
 
     /// The webhook cannot read the ConfigMap with the settings.
     ///
-    /// Check the API server. Then create the pod again.
+    /// Check the API server, then recreate the pod.
     SettingsUnreadable,
 
-    /// The change of the settings affects too many controllers at once. **Static quorum:** it adds or removes more than
-    /// one. The controllers could then elect a leader that lacks committed metadata. **Dynamic quorum:** it removes
-    /// more than half of them. New nodes need these to find the quorum.
+    /// The change to the settings affects too many controllers at once. **Static quorum:** the change adds or removes
+    /// more than one controller. The controllers could then elect a leader that is missing committed metadata.
+    /// **Dynamic quorum:** the change removes more than half of the controllers. New nodes need these controllers to
+    /// find the quorum.
     ///
     /// Change the controllers [in smaller steps](../scaling.md#prerequisites).
     VotersChanged,
 
     /// The webhook cannot read or issue its own certificate.
     ///
-    /// Read the error in the log. Check the certificate folder of the webhook.
+    /// Read the error in the log. Check the webhook's certificate folder.
     WebhookCertificateUnavailable,
 }}}
