@@ -68,7 +68,7 @@ pub fn check_size(what: &str, input: &[u8], max_bytes: usize, reason: Reason) ->
     if input.len() <= max_bytes {
         return Ok(());
     }
-    Err(ReportedError::new(reason, format!("{what} of {} bytes; want at most {max_bytes}", input.len())))
+    Err(ReportedError::new(reason, format!("{what} has {} bytes, expected at most {max_bytes}", input.len())))
 }
 
 #[cfg(test)]

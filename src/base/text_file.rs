@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 /// The first character that cannot be a part of a text. Line and column start at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the text has {found} at line {line}, column {column}; want a file that is saved as UTF-8")]
+#[error("the text has {found} at line {line}, column {column}: save the file as UTF-8")]
 pub struct EncodingError {
     found: &'static str,
     pub line: usize,
@@ -52,7 +52,7 @@ mod tests {
     fn invalid_text_and_nul_are_refused_with_their_position() {
         let check = |bytes: &[u8], found: &str, position: &str| {
             let message = decode_text(bytes).unwrap_err().to_string();
-            let end = format!(" at {position}; want a file that is saved as UTF-8");
+            let end = format!(" at {position}: save the file as UTF-8");
             assert!(message.contains(found) && message.ends_with(&end), "{message}");
         };
         check(b"a\nb: \xe9\n", "an invalid byte", "line 2, column 4");

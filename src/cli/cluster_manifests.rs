@@ -47,11 +47,11 @@ pub(crate) fn config_map(name: &str, namespace: Option<&str>, settings: &str) ->
 /// Refuses names that are valid in the settings, but not as those of the Service and the StatefulSets.
 pub(crate) fn check_names(cluster: &Cluster) -> Result<(), String> {
     if cluster.name.contains('.') {
-        return Err(format!("{} cannot be the name of a Service; want a --name without dots", cluster.name));
+        return Err(format!("{} cannot be the name of a Service: use a --name without dots", cluster.name));
     }
     match cluster.pools.iter().find(|pool| pool.stateful_set.len() > MAX_STATEFUL_SET_NAME) {
         Some(Pool { stateful_set, .. }) => Err(format!(
-            "Kubernetes cannot create the pods of {stateful_set}; want a name of at most {MAX_STATEFUL_SET_NAME} characters"
+            "Kubernetes cannot create the pods of {stateful_set}: use a name of at most {MAX_STATEFUL_SET_NAME} characters"
         )),
         None => Ok(()),
     }
@@ -190,7 +190,7 @@ spec:
 fn placement(labels: &str) -> String {
     format!(
         "
-      # The pods prefer different machines and zones. A requirement could keep a pod from the machine with its disk.
+      # The pods prefer different machines and zones. Requiring this could keep a pod off the machine with its disk.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

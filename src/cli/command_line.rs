@@ -37,7 +37,7 @@ use crate::{client_sidecar, cluster, doctor, init, kafka, on_call, plugin, progr
     version,
     max_term_width = 110,
     after_help = "For commands that manage a whole cluster through kubectl, see \"kraftlet --kubernetes --help\".\n\n\
-                  Only pods run these programs: init, sidecar, client-sidecar, webhook, signer."
+                  These commands run only in pods: init, sidecar, client-sidecar, webhook, signer."
 )]
 struct CommandLine {
     #[command(subcommand)]
@@ -46,46 +46,46 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum CliCommand {
-    /// Show the certificate in use on every TLS channel, the last and the next renewal, the quorum, and conditions
+    /// Show the certificate in use on every TLS channel, the last and next renewal, the quorum and any conditions
     Status(StatusArgs),
-    /// Run all checks now, and print a cause and a next command for each finding
+    /// Run all checks now, and print the cause and a suggested command for each finding
     Doctor(DoctorArgs),
-    /// Have this pod's agent fetch, install, reload and verify its certificates now
+    /// Fetch, install, reload and verify this pod's certificates now
     Renew(RenewArgs),
-    /// Have this pod's agent remove the old CA from a truststore after a CA rotation
+    /// Remove the old CA from this pod's truststore after a CA rotation
     ForgetOldTrust(ForgetOldTrustArgs),
     /// Print settings or manifests for a new cluster
     NewCluster(NewClusterArgs),
     /// Print what init would do, and the origin of each property, without writing anything
     Explain(ExplainArgs),
-    /// Print what a change of the manifests does to Kafka, without a cluster
+    /// Show how a change to the manifests would affect Kafka, without connecting to a cluster
     Diff(DiffArgs),
     /// Add kraftlet to the StatefulSets and Pods in manifests
     Inject(InjectArgs),
-    /// Remove from manifests what inject has added
+    /// Remove everything that inject has added from manifests
     Uninject(UninjectArgs),
     /// Print a new random cluster id
     ClusterId,
     /// Print the JSON schema of the settings file
     Schema,
-    /// Print the built-in jar of the engine, with which Kafka reloads its certificates
+    /// Print the built-in SSL engine jar, which Kafka uses to reload its certificates
     #[command(after_help = "Example: kraftlet engine-jar > ssl-engine.jar")]
     EngineJar,
     /// Print a completion script for a shell
     #[command(after_help = "Example: kraftlet completions bash > /etc/bash_completion.d/kraftlet")]
     Completions {
-        /// The shell
+        /// The shell to generate the script for
         shell: Shell,
     },
-    /// Write server.properties, format the disks and install the certificate of this pod
+    /// Write server.properties, format the disks and install this pod's certificate
     Init(InitArgs),
     /// Renew this pod's certificates while Kafka runs, and serve its status, probes and metrics
     Sidecar(SidecarArgs),
-    /// Renew the certificate of an application in its pod, and write its configuration
+    /// Renew an application's certificate in its pod, and write its configuration
     ClientSidecar(ClientSidecarArgs),
-    /// Serve the admission webhook, which adds kraftlet to pods
+    /// Run the admission webhook, which adds kraftlet to pods
     Webhook(WebhookArgs),
-    /// Serve the signer, which issues certificates to the pods of all clusters
+    /// Run the signer, which issues certificates to the pods of all clusters
     Signer(SignerArgs),
     /// `kubectl kraftlet`. Its command line has other flags and subcommands.
     #[command(skip)]
@@ -196,7 +196,7 @@ fn check_operating_system(command: &CliCommand, system: &str) -> Result<(), Comm
             | CliCommand::Signer(_)
     );
     if runs_in_pod && system != "linux" {
-        let message = format!("this command runs in a pod, and the operating system is {system}; want linux");
+        let message = format!("this command needs Linux, but the operating system is {system}: run it in a pod");
         return Err(CommandError::new(Exit::Usage, Reason::OperatingSystemUnsupported, message));
     }
     Ok(())

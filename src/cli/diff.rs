@@ -18,16 +18,16 @@ use crate::program::{CommandError, CommandOutput, Exit, OutputFormat};
   kraftlet diff before.yaml after.yaml
   kraftlet diff before.yaml after.yaml -o json | jq .deletesRecords
 
-Both files have manifests, such as the output of helm template for two commits. The command needs no cluster. It lists \
-shorter retentions, topics, permissions, properties and restarts, and reviews the change as the webhook does. The text is \
-Markdown, for a comment on a pull request.
+Both files contain manifests, such as the output of helm template for two git commits. The command does not need a \
+cluster. It lists shortened retention, changes to topics, permissions and properties, and restarts. It also validates \
+the change as the webhook does. The text output is Markdown, for use in a pull request comment.
 Exit codes: 0 the change would be applied; 64 it would be refused or held back, or a file is invalid.")]
 pub(crate) struct DiffArgs {
-    /// The manifests that are deployed; - is standard input
+    /// The currently deployed manifests, or - for standard input
     before: PathBuf,
-    /// The manifests that replace them; - is standard input
+    /// The new manifests, or - for standard input
     after: PathBuf,
-    /// Format of the output
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
 }
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &DiffArgs) -> Result<CommandOutput, CommandError> {
         Some(refusal) => Some((refusal.reason, "the webhook would refuse this change")),
         None => report
             .held_back
-            .then_some((Reason::ChangeNeedsCare, "a part of this change would be held back until it is approved")),
+            .then_some((Reason::ChangeNeedsCare, "part of this change would be held back until it is approved")),
     };
     Ok(CommandOutput {
         text: args.output.render(|| report.markdown(), || json!(report)),

@@ -24,28 +24,29 @@ use crate::{inject, node, pki};
   kraftlet inject --as-policy -n prod -f events.yaml | kubectl apply -f -
   helm template events manifests/kafka -f values.yaml | kraftlet inject --check -f -
 
-kraftlet is added only to pods with the annotation kraftlet.dev/inject: \"true\", and to those of \
-applications with kraftlet.dev/client. Everything else is printed unchanged. Comments and order are kept. Files are YAML or JSON, as kubectl reads them, with at most 64 MiB each. \
-Warnings name what will not work in the pods.
+kraftlet is added only to pods with the annotation kraftlet.dev/inject: \"true\", and to application pods with the \
+annotation kraftlet.dev/client. Everything else is printed unchanged. Comments and order are preserved. Files can be \
+YAML or JSON, as for kubectl, and at most 64 MiB each. Warnings describe anything that will not work in the pods.
 
-An injection of this or an earlier release is replaced, and your additions to it are kept. Without --image, \
-an injection of this release keeps its image. An injection of a later release is not changed.
+If a manifest was injected by this or an earlier release, the injection is replaced, and your additions to it are \
+kept. Without --image, a manifest injected by this release keeps its kraftlet image. An injection by a later release \
+is left unchanged.
 
-With --as-policy, the API server makes the same changes when pods are created, without a webhook. A policy \
-is for one StatefulSet with its current manifest and settings: print it again when they change. It does \
-not validate StatefulSets and settings when they are applied.
+With --as-policy, the API server makes the same changes when pods are created, without a webhook. A policy applies to \
+one StatefulSet with its current manifest and settings, so generate it again when they change. The policy does not \
+validate StatefulSets and settings when they are applied.
 Exit codes: 0 done; 64 a manifest or its settings are refused, and nothing is printed.")]
 pub(crate) struct InjectArgs {
-    /// A file with manifests; - is standard input
+    /// A file with manifests, or - for standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// The settings file, if the manifests have no ConfigMap with the settings
     #[arg(long, value_name = "FILE")]
     settings: Option<PathBuf>,
-    /// The namespace of objects that have none in their manifest
+    /// The namespace for objects whose manifest does not specify a namespace
     #[arg(short, long)]
     namespace: Option<String>,
-    #[arg(long, env = "KRAFTLET_IMAGE", help = format!("The image of kraftlet [default: {DEFAULT_IMAGE}]"))]
+    #[arg(long, env = "KRAFTLET_IMAGE", help = format!("The kraftlet image [default: {DEFAULT_IMAGE}]"))]
     image: Option<String>,
     /// The CA of the signer's serving certificate (ConfigMap kraftlet-serving-ca), if certificates come from the signer
     #[arg(long, value_name = "FILE")]
@@ -53,7 +54,8 @@ pub(crate) struct InjectArgs {
     /// Print MutatingAdmissionPolicies (Kubernetes 1.36) that add kraftlet to the pods, instead of the manifests
     #[arg(long)]
     as_policy: bool,
-    /// Print no manifests, and also fail for what init would refuse. For CI, with manifests that the webhook will inject
+    /// Validate the manifests without printing them, and also fail on anything that init would refuse. Use this in CI
+    /// for manifests that the webhook will inject
     #[arg(long, conflicts_with = "as_policy")]
     check: bool,
 }
@@ -63,12 +65,12 @@ pub(crate) struct InjectArgs {
   kraftlet uninject -f injected.yaml > events.yaml
   kustomize build . | kraftlet uninject -f -
 
-The injected containers, volumes, mounts, probe, hook and command are removed, with your changes to these \
-containers. Your annotations remain, so the webhook injects the pods if you apply the result. The label of \
-the cluster, fsGroup, enableServiceLinks and the grace period remain too. Comments and order are kept.
+The injected containers, volumes, mounts, probe, hook and command are removed, along with your changes to these \
+containers. Your annotations are kept, so the webhook injects the pods if you apply the result. The cluster label, \
+fsGroup, enableServiceLinks and the grace period are also kept. Comments and order are preserved.
 Exit codes: 0 done; 64 a manifest is refused, and nothing is printed.")]
 pub(crate) struct UninjectArgs {
-    /// A file with manifests; - is standard input
+    /// A file with manifests, or - for standard input
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
 }
@@ -113,7 +115,7 @@ pub(crate) fn uninject(args: &UninjectArgs) -> Result<String, CommandError> {
 }
 
 fn nothing_requested() -> CommandError {
-    let message = "the manifests have no StatefulSet to add kraftlet to; want one whose pods have the annotation \
+    let message = "the manifests have no StatefulSet to add kraftlet to: annotate its pods with \
                    kraftlet.dev/inject: \"true\"";
     CommandError::new(Exit::Usage, Reason::InjectionNotRequested, message)
 }

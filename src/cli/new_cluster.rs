@@ -29,20 +29,20 @@ use crate::{cluster, kafka};
   kraftlet new-cluster --local /tmp/kafka --replicas 1 > cluster.yaml   # everything on this machine
   kraftlet new-cluster --local /tmp/kafka --lifetime 2m > cluster.yaml  # to watch renewals")]
 pub(crate) struct NewClusterArgs {
-    /// Print these manifests of a Kafka without kraftlet as a new cluster with TLS; - is standard input
+    /// Convert existing Kafka manifests without kraftlet into a new cluster with TLS; use - for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = FLAGS_OF_NEW_MANIFESTS)]
     from: Option<PathBuf>,
     /// With --from, the roles of a StatefulSet whose manifests do not show them, for example kafka=broker,controller
     #[arg(long, value_name = "STATEFULSET=ROLES", requires = "from", value_parser = parse_roles)]
     roles: Vec<(String, ProcessRoles)>,
-    /// With --from, the image that an unknown one is built on: apache, confluent or bitnami
+    /// With --from, the base image of an unrecognized Kafka image: apache, confluent or bitnami
     #[arg(long, value_name = "PROFILE", requires = "from")]
     image_profile: Option<ImageProfile>,
-    /// The name of the cluster and of its StatefulSet; --mode dedicated adds -broker and -controller to the latter. With
-    /// --from, only of the cluster, and by default that of the brokers' StatefulSet
+    /// The name of the cluster and its StatefulSet. With --mode dedicated, the StatefulSet names end in -broker and
+    /// -controller. With --from, this names only the cluster, and defaults to the name of the brokers' StatefulSet
     #[arg(long, default_value = "kafka", default_value_if("from", ArgPredicate::IsPresent, None))]
     name: Option<String>,
-    /// The Kafka release of the cluster. With --from, by default that of the image's tag
+    /// The cluster's Kafka release. With --from, this defaults to the release in the image's tag
     #[arg(long, default_value = "4.4.0", default_value_if("from", ArgPredicate::IsPresent, None))]
     kafka_version: Option<String>,
     /// The number of brokers, or of combined nodes
@@ -51,7 +51,7 @@ pub(crate) struct NewClusterArgs {
     /// The number of controllers with --mode dedicated
     #[arg(long, default_value_t = DEFAULT_CONTROLLERS)]
     controllers: u32,
-    /// Whether each node is broker and controller (combined), or controllers have their own nodes (dedicated)
+    /// Whether each node is both broker and controller (combined), or controllers have their own nodes (dedicated)
     #[arg(long, value_enum, default_value_t = NewClusterMode::Combined)]
     mode: NewClusterMode,
     /// Whether the set of voters is fixed in the settings (static) or can change at run time (dynamic, Kafka 3.9)
@@ -66,7 +66,8 @@ pub(crate) struct NewClusterArgs {
     /// How Kafka loads a new certificate while it runs
     #[arg(long, value_enum, default_value_t = NewClusterReload::Engine)]
     reload: NewClusterReload,
-    /// The source of the nodes' certificates; by default the signer in manifests, and a mounted folder in settings
+    /// The source of the nodes' certificates. The default is the signer when printing manifests, and a mounted folder
+    /// when printing settings
     #[arg(long, value_enum, conflicts_with = "local")]
     source: Option<NewClusterSource>,
     /// The listeners for clients, separated by commas
@@ -78,10 +79,10 @@ pub(crate) struct NewClusterArgs {
     /// The size of each node's disk, with --output statefulset or all
     #[arg(long, default_value = DEFAULT_STORAGE, value_name = "QUANTITY", value_parser = parse_bytes)]
     storage: String,
-    /// The size of each dedicated controller's disk, if it is not that of --storage
+    /// The size of each dedicated controller's disk, if it differs from --storage
     #[arg(long, value_name = "QUANTITY", value_parser = parse_bytes)]
     controller_storage: Option<String>,
-    /// The memory of each broker or combined node, half of it for the heap. Dedicated controllers get at most 2Gi
+    /// The memory of each broker or combined node. Half is used for the heap. Dedicated controllers get at most 2Gi
     #[arg(long, default_value = DEFAULT_MEMORY, value_name = "QUANTITY", value_parser = parse_memory)]
     memory: String,
     /// The CPU request of each node
@@ -91,13 +92,13 @@ pub(crate) struct NewClusterArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum NewClusterOutput {
-    /// The file cluster.yaml, which is no object of Kubernetes
+    /// The cluster.yaml file, which is not a Kubernetes object
     Settings,
-    /// The ConfigMap with that file
+    /// The ConfigMap that contains cluster.yaml
     Configmap,
     /// The StatefulSets, their headless Service and PodDisruptionBudgets, and the permissions of their pods
     Statefulset,
-    /// All these objects
+    /// The ConfigMap, the StatefulSets and their related objects
     All,
 }
 
@@ -107,7 +108,7 @@ enum NewClusterSource {
     Signer,
     /// kraftlet's signer, through the kubelet (Kubernetes 1.37)
     PodCertificate,
-    /// Your Issuer of cert-manager that has the name of the cluster
+    /// Your cert-manager Issuer with the same name as the cluster
     CertManager,
     /// Your Secret NAME-node-tls, with one certificate for all nodes
     Secret,
@@ -135,7 +136,7 @@ enum NewClusterQuorum {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum NewClusterReload {
-    /// By kraftlet's SslEngineFactory in Kafka, on every TLS channel
+    /// Through kraftlet's SslEngineFactory in Kafka, on every TLS channel
     Engine,
     /// Through the Admin API, without kraftlet's class in Kafka; the raft client needs a restart
     AdminApi,
@@ -329,17 +330,17 @@ impl NewClusterArgs {
 
     fn check_flags_have_effect(&self, source: Option<NewClusterSource>) -> Result<(), CommandError> {
         if self.controllers != DEFAULT_CONTROLLERS && self.mode == NewClusterMode::Combined {
-            let message = "--controllers has no effect if each node is a controller; want --mode dedicated";
+            let message = "--controllers has no effect if each node is a controller: add --mode dedicated";
             return Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message));
         }
         if self.controller_storage.is_some() && self.mode == NewClusterMode::Combined {
-            let message = "--controller-storage has no effect if each node is a broker; want --mode dedicated";
+            let message = "--controller-storage has no effect if each node is a broker: add --mode dedicated";
             return Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message));
         }
         let is_issued = self.local.is_some() || source.is_some_and(|source| source != NewClusterSource::Secret);
         if self.lifetime.is_some() && !is_issued {
             let message = match source {
-                Some(_) => "--lifetime has no effect on the certificate in your Secret; want another --source",
+                Some(_) => "--lifetime has no effect on the certificate in your Secret: choose a different --source",
                 None => {
                     "--lifetime has no effect, because these settings take certificates from a mounted folder; add -o \
                      all or --source signer for kraftlet's signer, or --local"
@@ -429,26 +430,26 @@ impl NewClusterArgs {
 
 fn parse_roles(text: &str) -> Result<(String, ProcessRoles), &'static str> {
     let parsed = text.split_once('=').and_then(|(name, list)| Some((name.to_owned(), ProcessRoles::of_list(list)?)));
-    parsed.ok_or("want NAME=broker,controller, NAME=broker or NAME=controller")
+    parsed.ok_or("expected NAME=broker,controller, NAME=broker or NAME=controller")
 }
 
 /// A small number is most likely a size without its unit.
 fn parse_bytes(text: &str) -> Result<String, &'static str> {
     let size = quantity_bytes(text).filter(|bytes| *bytes >= 1e6);
-    size.map(|_| text.to_owned()).ok_or("want a size such as 512Mi, 8Gi or 1Ti")
+    size.map(|_| text.to_owned()).ok_or("expected a size such as 512Mi, 8Gi or 1Ti")
 }
 
 fn parse_memory(text: &str) -> Result<String, String> {
     let text = parse_bytes(text)?;
     if quantity_bytes(&text) < quantity_bytes(MIN_MEMORY) {
-        return Err(format!("want at least {MIN_MEMORY}"));
+        return Err(format!("expected at least {MIN_MEMORY}"));
     }
     Ok(text)
 }
 
 fn parse_cpu(text: &str) -> Result<String, &'static str> {
     let number = positive_number(text.strip_suffix('m').unwrap_or(text));
-    number.map(|_| text.to_owned()).ok_or("want a number of cores such as 2, 0.5 or 500m")
+    number.map(|_| text.to_owned()).ok_or("expected a number of cores such as 2, 0.5 or 500m")
 }
 
 fn lifetime_line(lifetime: &str) -> String {

@@ -114,7 +114,7 @@ where
     let mut server = tokio::spawn(network::serve(port, answer, stopped));
     tokio::select! {
         () = end => {}
-        _ = &mut server => return Err(CommandError::new(Exit::Retryable, Reason::LoopEnded, "the HTTP server has ended")),
+        _ = &mut server => return Err(CommandError::new(Exit::Retryable, Reason::LoopEnded, "the HTTP server stopped")),
     }
     drop(running);
     let _ = timeout(SHUTDOWN_TIMEOUT, server).await;

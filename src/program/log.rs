@@ -19,7 +19,7 @@ use crate::health::LogLevel;
 
 #[derive(Debug, Args)]
 pub struct LogLevelArgs {
-    /// The least important messages in the log
+    /// The minimum severity of messages to log
     #[arg(long, env = "KRAFTLET_LOG_LEVEL", value_enum, default_value_t = LogLevel::Info)]
     log_level: LogLevel,
 }
@@ -30,7 +30,7 @@ static LEVEL: Mutex<Level> = Mutex::new(Level::INFO);
 pub enum LogFormat {
     /// Plain text
     Text,
-    /// A JSON object for each line
+    /// One JSON object per line
     Json,
 }
 

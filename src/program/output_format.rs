@@ -8,11 +8,11 @@ use crate::base::yaml;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// Tables for people
+    /// Human-readable tables
     Table,
-    /// JSON for programs
+    /// Machine-readable JSON
     Json,
-    /// The same fields as YAML
+    /// YAML with the same fields as the JSON
     Yaml,
 }
 

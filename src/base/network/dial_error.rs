@@ -10,7 +10,7 @@ use crate::base::{ErrorClass, HasReason, Reason};
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    #[error("{address:?} is not an address; want host:port, with an IPv6 address in brackets")]
+    #[error("{address:?} is not an address, expected host:port, with an IPv6 address in brackets")]
     InvalidAddress { address: String },
     #[error("{address} does not resolve")]
     UnknownHost { address: String, source: io::Error },

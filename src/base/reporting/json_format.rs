@@ -51,7 +51,7 @@ impl<T: NamedEnum> JsonFormat for T {
     fn from_json(json: String) -> Result<Self, String> {
         T::from_name(&json).ok_or_else(|| {
             let want: Vec<String> = T::ALL.iter().map(T::to_string).collect();
-            format!("{:?} is unknown; want one of {}", BoundedText::new(json), want.join(" "))
+            format!("{:?} is unknown, expected one of {}", BoundedText::new(json), want.join(" "))
         })
     }
 }

@@ -145,7 +145,7 @@ impl FromStr for ReasonText {
             return Ok(Reason::from_name(text).map_or_else(|| Self::Unknown(text.into()), Self::Known));
         }
         let (found, max) = (BoundedText::new(text), Self::MAX_CHARS);
-        Err(format!("{found:?} is not a valid name; want UpperCamelCase, at most {max} letters and digits"))
+        Err(format!("{found:?} is not a valid name, expected UpperCamelCase with at most {max} letters and digits"))
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
         for text in ["", "renewed", "Re newed", "LeafRenewed\n", "Ré", &"A".repeat(65)] {
             let error = text.parse::<ReasonText>().unwrap_err().to_string();
             assert!(
-                error.ends_with("is not a valid name; want UpperCamelCase, at most 64 letters and digits"),
+                error.ends_with("is not a valid name, expected UpperCamelCase with at most 64 letters and digits"),
                 "{error}"
             );
         }

@@ -53,7 +53,7 @@ pub(crate) fn read(text: &str, lines_before: usize, copy_budget: &mut usize) -> 
     };
     if !matches!(reader.next(), Ok(Event::StreamEnd { .. })) {
         let line = reader.position.line;
-        reader.warn(format!("line {line}: kubectl ignores the text from here to the next `---`; want `---` before it"));
+        reader.warn(format!("line {line}: kubectl ignores the text from here to the next `---`: add `---` before it"));
     }
     Ok(KubectlValue { value, ..reader.result })
 }
@@ -245,7 +245,7 @@ mod tests {
         };
         let repeated = "line 2: the key \"a\" is repeated; only its last value counts";
         check("a: {b: 1}\na: {c: 2}\n", json!({"a": {"c": 2}}), &[repeated]);
-        let ignored = "line 3: kubectl ignores the text from here to the next `---`; want `---` before it";
+        let ignored = "line 3: kubectl ignores the text from here to the next `---`: add `---` before it";
         check("a: 1\n...\nb: 2\n", json!({"a": 1}), &[ignored]);
         check("a: 1\n...\n# The end.\n", json!({"a": 1}), &[]);
         check("<<: {a: 1}\na: 2\n", json!({"a": 2}), &[]);

@@ -107,7 +107,7 @@ pub fn parse_within(text: &str, limits: YamlLimits) -> Result<Option<YamlNode>, 
         match event {
             Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
             Event::StreamEnd { .. } => return Ok(root),
-            _ if root.is_some() => return Err(reader.error("a second YAML document begins here; want one")),
+            _ if root.is_some() => return Err(reader.error("a second YAML document begins here, expected only one")),
             event => root = Some(reader.node(event, bytes, 0)?),
         }
     }
@@ -200,7 +200,7 @@ impl<'a> YamlReader<'a> {
         }
         let kind = match event {
             Event::Scalar { value: text, .. } if text.len() > scalar_bytes => {
-                return Err(self.error(format!("a value of {} bytes; want at most {scalar_bytes}", text.len())));
+                return Err(self.error(format!("the value has {} bytes, expected at most {scalar_bytes}", text.len())));
             }
             Event::Scalar { value: text, style, .. } => {
                 if matches!(style, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. }) {
@@ -243,7 +243,7 @@ impl<'a> YamlReader<'a> {
             let YamlValue::Scalar { text: key, .. } = kind else {
                 return Err(YamlError {
                     position,
-                    message: "want a string as the key, not a list or a mapping".into(),
+                    message: "expected a string as the key, not a list or a mapping".into(),
                 });
             };
             let (event, bytes) = self.next()?;
@@ -285,7 +285,7 @@ impl<'a> YamlReader<'a> {
             }
             if self.value_count > self.limits.values {
                 return Err(
-                    self.error(format!("more than {} keys, values and comments; want fewer", self.limits.values))
+                    self.error(format!("more than {} keys, values and comments: remove some", self.limits.values))
                 );
             }
             if !is_comment {

@@ -133,11 +133,11 @@ struct CountedBody {
 /// A request that is rejected because it did not arrive completely, or because of a limit.
 #[derive(Debug, thiserror::Error)]
 enum HttpRefusal {
-    #[error("the request body is too long; want at most {most} bytes")]
+    #[error("the request body is too long, expected at most {most} bytes")]
     BodyTooLong { most: usize },
     #[error("the request body did not arrive within {} s", READ_TIMEOUT.as_secs())]
     BodyTimedOut,
-    #[error("the connection ended before the end of the request body")]
+    #[error("the connection was closed before the request body was complete")]
     BodyIncomplete,
     #[error("too many requests are in progress; try again later")]
     Busy,
