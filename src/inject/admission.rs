@@ -70,7 +70,7 @@ pub(crate) fn stateful_set_warnings(
     let mut warnings = Vec::new();
     // Only its pods are refused meanwhile; the StatefulSet itself is valid.
     if plan::check_signer_ca(cluster, config).is_err() {
-        warnings.push("pods are refused until the signer is installed: its CA is unknown".to_owned());
+        warnings.push("pods are refused until the signer is installed, because the signer's CA is unknown".to_owned());
     }
     warnings.extend(plan_template(set, Some(namespace), cluster, config, Reinjection::Repair)?.warnings);
     warnings.extend(annotations::warnings(set));
@@ -127,7 +127,7 @@ pub fn plan_template(
     plan.warnings.extend(ordinals_warning(set, replicas, pool, cluster)?);
     let wanted = pool.scaled(u32::try_from(replicas).unwrap_or(u32::MAX)).ordinals().len() as u64;
     if replicas != wanted {
-        let differs = format!("StatefulSet {name} has {replicas} replicas; its pool in the settings has {wanted}");
+        let differs = format!("StatefulSet {name} has {replicas} replicas, but its pool in the settings has {wanted}");
         // In a dynamic quorum the settings shrink first: the surplus pods run until they are no voters.
         if replicas > wanted && pool.roles.is_controller() && cluster.quorum == QuorumVoters::Static {
             let message = format!("{differs}; the settings determine the voters, so change the settings first");
@@ -140,8 +140,8 @@ pub fn plan_template(
     }
     if claim_retention(set) == ClaimRetention::Delete {
         plan.warnings.push(format!(
-            "StatefulSet {name} deletes the disks of its pods when it is scaled down (whenScaled: Delete), also if \
-             they have the only replica of a partition"
+            "StatefulSet {name} deletes the disks of its pods when it is scaled down (whenScaled: Delete), even if \
+             they hold the only replica of a partition"
         ));
     }
     Ok(plan)
@@ -153,7 +153,7 @@ fn check_update_strategy(set: &Value) -> Result<(), InjectionRefusal> {
         None | Some("" | "RollingUpdate" | "OnDelete") => Ok(()),
         Some(other) => {
             let found = format!("StatefulSet {} has the updateStrategy {other:?}", object_name(set));
-            let message = format!("{found}; want RollingUpdate or OnDelete, which stop one pod at a time");
+            let message = format!("{found}, expected RollingUpdate or OnDelete, which stop one pod at a time");
             Err(InjectionRefusal::new(Reason::UpdateStrategyUnsupported, message))
         }
     }
@@ -164,8 +164,8 @@ fn controller_warning(name: &str, spec: &Value, replicas: u64) -> Option<String>
     if text(spec, "podManagementPolicy") != Some("Parallel") {
         return (replicas > 1).then(|| {
             format!(
-                "StatefulSet {name} starts its pods one after the other; with podManagementPolicy: Parallel a \
-                 stopped quorum recovers sooner, and also after the loss of a disk"
+                "StatefulSet {name} starts its pods one after the other; set podManagementPolicy: Parallel, so that a \
+                 stopped quorum recovers sooner, and can also recover after the loss of a disk"
             )
         });
     }

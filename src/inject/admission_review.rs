@@ -73,14 +73,14 @@ pub fn parse_review(bytes: &[u8]) -> Result<AdmissionRequest, String> {
         .map_err(|error| format!("the request body is not an AdmissionReview: {error}"))?;
     let shown = |text: &str| text.chars().take(100).collect::<String>();
     if request.uid.len() > MAX_UID_BYTES {
-        return Err(format!("the uid of the review has {} bytes; want at most {MAX_UID_BYTES}", request.uid.len()));
+        return Err(format!("the uid of the review has {} bytes, expected at most {MAX_UID_BYTES}", request.uid.len()));
     }
     // The webhook keeps the namespace in the keys of its rate limits, so its length matters.
     if !request.namespace.is_empty() && !is_dns_name(&request.namespace) {
-        return Err(format!("the AdmissionReview has namespace {:?}; want a DNS name", shown(&request.namespace)));
+        return Err(format!("the AdmissionReview has namespace {:?}, expected a DNS name", shown(&request.namespace)));
     }
     if api_version != API_VERSION {
-        return Err(format!("the AdmissionReview has apiVersion {:?}; want {API_VERSION:?}", shown(&api_version)));
+        return Err(format!("the AdmissionReview has apiVersion {:?}, expected {API_VERSION:?}", shown(&api_version)));
     }
     Ok(request)
 }
@@ -130,7 +130,8 @@ mod tests {
     fn an_unsupported_version_is_cut_to_100_characters() {
         let version = format!("v{}", "ä".repeat(150));
         let review = json!({"apiVersion": version, "request": {"uid": "1", "resource": {}}}).to_string();
-        let want = format!("the AdmissionReview has apiVersion \"v{}\"; want \"admission.k8s.io/v1\"", "ä".repeat(99));
+        let want =
+            format!("the AdmissionReview has apiVersion \"v{}\", expected \"admission.k8s.io/v1\"", "ä".repeat(99));
         assert_eq!(parse_review(review.as_bytes()).unwrap_err().to_string(), want);
     }
 
@@ -142,7 +143,7 @@ mod tests {
         };
         assert_eq!(parse_namespace("prod").unwrap().namespace, "prod");
         assert_eq!(parse_namespace("").unwrap().namespace, "");
-        let want = format!("the AdmissionReview has namespace \"{}\"; want a DNS name", "n".repeat(100));
+        let want = format!("the AdmissionReview has namespace \"{}\", expected a DNS name", "n".repeat(100));
         assert_eq!(parse_namespace(&"n".repeat(1_000_000)).unwrap_err().to_string(), want);
     }
 }

@@ -267,8 +267,9 @@ fn pod_certificate(
 ) -> Result<Value, InjectionRefusal> {
     let name = &certificate.name;
     let namespace = cluster.namespace.as_deref().or(namespace).ok_or_else(|| {
-        let problem = "the trust anchors of a pod certificate depend on the namespace, which is unknown; want \
-                       `namespace` in the settings";
+        let problem =
+            "the trust anchors of a pod certificate depend on the namespace, which is unknown; set `namespace` in the \
+             settings";
         InjectionRefusal::new(Reason::NamespaceUnknown, format!("certificate {name}: {problem}"))
     })?;
     let trust_bundle = kubernetes::trust_bundle_name(signer_name, namespace, &cluster.name);

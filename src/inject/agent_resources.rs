@@ -40,7 +40,7 @@ pub(crate) fn with_annotation(defaults: Value, pod: &Value) -> Result<Value, Inj
         } else if !own.requests.contains_key(name) {
             request.clone_from(limit);
         } else {
-            let want = format!("a request of {name} that is not above its limit");
+            let want = format!("a {name} request that does not exceed its limit");
             return Err(InjectionRefusal::invalid_annotation(RESOURCES_ANNOTATION, text, &want));
         }
     }

@@ -32,7 +32,7 @@ pub fn admit_without_sidecar(request: &AdmissionRequest, outcome: PlanResult) ->
             let cause = refusal.reason().with_message(&refusal);
             let mut patch = PodPatch::new(pod);
             patch.set("/metadata/annotations", REFUSED_ANNOTATION, json!(cause));
-            let warning = format!("the sidecar is not added: {cause}");
+            let warning = format!("the sidecar was not added: {cause}");
             Ok(InjectionPlan { operations: patch.operations, warnings: vec![warning] })
         }
         outcome => outcome,

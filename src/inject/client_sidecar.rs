@@ -110,7 +110,7 @@ fn check_request(pod: &Value) -> Result<(), InjectionRefusal> {
     let invalid = |want| InjectionRefusal::invalid_annotation(CLIENT_ANNOTATION, settings, want);
     settings.parse::<SettingsReference>().map_err(invalid)?;
     if annotation(pod, INJECT_ANNOTATION).is_some_and(|value| value != "false") {
-        return Err(invalid("it only on pods without kraftlet.dev/inject, which is for Kafka itself"));
+        return Err(invalid("this annotation only on pods without kraftlet.dev/inject, which is for Kafka itself"));
     }
     injection_request::check_lists(pod.get("spec"))?;
     let Some(names) = annotation(pod, CLIENT_CONTAINERS_ANNOTATION) else { return Ok(()) };
@@ -130,7 +130,9 @@ fn check_names(pod: &Value) -> Result<(), InjectionRefusal> {
     let paths = mounts.filter_map(|mount| text(mount, "mountPath"));
     let paths = paths.filter(|path| [CLIENT_FOLDER, CLIENT_REPORT_FOLDER].contains(&path.trim_end_matches('/')));
     let Some(taken) = containers.chain(volumes).chain(paths).next() else { return Ok(()) };
-    let message = format!("the pod has a container, volume or mount {taken}, which the sidecar needs; want none");
+    let message = format!(
+        "the pod already has a container, volume or mount {taken}, which the sidecar needs; rename or remove it"
+    );
     Err(InjectionRefusal::new(Reason::ClientSidecarConflict, message))
 }
 

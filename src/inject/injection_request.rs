@@ -94,7 +94,7 @@ pub(crate) fn check_lists(spec: Option<&Value>) -> Result<(), InjectionRefusal> 
     let of_containers =
         containers.flat_map(|one| ["volumeMounts", "ports", "envFrom"].map(|name| (name, list(Some(one), name).len())));
     if let Some((name, count)) = of_pod.into_iter().chain(of_containers).find(|(_, count)| *count > MAX_ITEMS) {
-        let message = format!("the pod has {count} {name}; want at most {MAX_ITEMS}");
+        let message = format!("the pod has {count} {name}, expected at most {MAX_ITEMS}");
         return Err(InjectionRefusal::new(Reason::PodTooLarge, message));
     }
     Ok(())
@@ -153,23 +153,25 @@ mod tests {
         check(
             json!({"kraftlet.dev/inject": "true", "kraftlet.dev/mode": "attach", "kraftlet.dev/server-properties": "/a",
                    "kraftlet.dev/login-secret": "auth", "kraftlet.dev/login-mechanism": "GSSAPI"}),
-            Err(r#"annotation kraftlet.dev/login-mechanism: "GSSAPI"; want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"#),
+            Err(
+                r#"annotation kraftlet.dev/login-mechanism is "GSSAPI", expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512"#,
+            ),
         );
         check(
             json!({"kraftlet.dev/inject": "yes"}),
-            Err(r#"annotation kraftlet.dev/inject: "yes"; want "true" or "false""#),
+            Err(r#"annotation kraftlet.dev/inject is "yes", expected "true" or "false""#),
         );
         check(
             json!({"kraftlet.dev/inject": "true"}),
             Err(
-                r#"annotation kraftlet.dev/cluster: ""; want the name of the ConfigMap with the settings under the key cluster.yaml"#,
+                r#"annotation kraftlet.dev/cluster is "", expected the name of the ConfigMap with the settings under the key cluster.yaml"#,
             ),
         );
         check(
             json!({"kraftlet.dev/inject": "true", "kraftlet.dev/mode": "both"}),
-            Err(r#"annotation kraftlet.dev/mode: "both"; want "manage" or "attach""#),
+            Err(r#"annotation kraftlet.dev/mode is "both", expected "manage" or "attach""#),
         );
-        let refused = format!("annotation kraftlet.dev/secrets: {:?}; want at most 16384 bytes", ",".repeat(200));
+        let refused = format!("annotation kraftlet.dev/secrets is {:?}, expected at most 16384 bytes", ",".repeat(200));
         check(json!({"kraftlet.dev/inject": "true", "kraftlet.dev/secrets": ",".repeat(16385)}), Err(&refused));
     }
 }

@@ -53,7 +53,7 @@ pub(crate) fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSe
     let (port, orders_port) = (agent.port, agent.orders_port);
     let KafkaContainer { patch, container, name, pointer, .. } = kafka;
     if patch.pod.pointer("/spec/hostNetwork") == Some(&Value::Bool(true)) {
-        let risk = "every process of its machine can order a stop or a renewal";
+        let risk = "any process on its machine can request a stop or a renewal";
         patch.warnings.push(format!("the pod has hostNetwork: {risk} on port {orders_port}"));
     }
     patch.warnings.extend(mesh::agent_port_warning(patch.pod, port));
@@ -72,7 +72,7 @@ pub(crate) fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSe
         // No other hook has this path: it is kraftlet's, and was changed or is of another version.
         Some(found) if found.to_string().contains(PRESTOP_PATH) => {
             patch.set(&format!("{pointer}/lifecycle"), "preStop", hook);
-            let message = "the preStop hook was changed after the injection and is restored";
+            let message = "the preStop hook was changed after the injection and has been restored";
             patch.warnings.push(format!("container {name}: {message}"));
         }
         Some(_) => patch.warnings.push(format!(
@@ -87,8 +87,9 @@ pub(crate) fn add_probe_and_hook(kafka: &mut KafkaContainer<'_>, agent: &AgentSe
 
 fn own_probe_warning(container: &str, probe: &str) -> String {
     format!(
-        "container {container} keeps its own {probe}; a tool without TLS, or a port without a listener, never passes, \
-         and a slow Kafka fails it too; remove it, because kraftlet adds the only probe that Kafka needs"
+        "container {container} keeps its own {probe}, which never passes if it uses a tool without TLS or a port \
+         without a listener, and also fails when Kafka is slow; remove it, because kraftlet adds the only probe that \
+         Kafka needs"
     )
 }
 
@@ -136,7 +137,7 @@ fn add_engine_to_class_path(kafka: &mut KafkaContainer<'_>, run_folder: &str) ->
         }
         Some((_, None)) => {
             let problem = format!("{CLASS_PATH} has a valueFrom, so {jar} cannot be added to it");
-            let want = "want a plain value, or `reload: adminApi` in the settings";
+            let want = "give it a plain value, or set `reload: adminApi` in the settings";
             let message = format!("container {}: {problem}; {want}", kafka.name);
             return Err(InjectionRefusal::new(Reason::ClassPathUnsupported, message));
         }

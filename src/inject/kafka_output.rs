@@ -39,8 +39,8 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
     let levels = LEVEL_VARIABLES.into_iter().find(|name| has_named(kafka.list("env"), name));
     if !has_console_log && let Some(variable) = levels {
         kafka.patch.warnings.push(format!(
-            "container {}: {variable} has no effect, because Kafka has another configuration of log4j; want the levels \
-             there, or KAFKA_LOG4J_OPTS with {}",
+            "container {}: {variable} has no effect, because Kafka uses a different log4j configuration; set the \
+             levels there, or set KAFKA_LOG4J_OPTS to include {}",
             kafka.name,
             cluster::console_log_options(run_folder)
         ));
@@ -51,7 +51,7 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
         && has_empty_config_folder(kafka, profile)
         && !kafka.list("envFrom").is_empty()
     {
-        let problem = format!("the emptyDir at {} hides the configuration of log4j", profile.config_folder());
+        let problem = format!("the emptyDir at {} hides the log4j configuration", profile.config_folder());
         kafka
             .patch
             .warnings

@@ -59,7 +59,8 @@ impl<'a> ManifestIndex<'a> {
         }
         let missing = manifest::settings_missing(namespace, name);
         if self.config_maps.contains_key(&("", name)) {
-            let message = format!("{missing}; the one in the manifests has no namespace; want --namespace {namespace}");
+            let message =
+                format!("{missing}; the ConfigMap in the manifests has no namespace, so pass --namespace {namespace}");
             return Err(InjectionRefusal::new(missing.reason(), message));
         }
         if let Some(error) = &self.unreadable_settings {

@@ -132,13 +132,13 @@ struct ObjectPlan {
     needs_webhook: Option<InjectionRefusal>,
 }
 
-const CLUSTER_ID_WARNING: &str = "the settings have no clusterId, so their pods start only with the webhook";
+const CLUSTER_ID_WARNING: &str = "the settings have no clusterId, so the cluster's pods start only with the webhook";
 
 const MARK_NOTE: &str =
     "without the webhook, one edit is needed: set `formed: true` once the cluster runs, or no pod can start again";
 
 const SIGNER_CA_WARNING: &str =
-    "the signer's CA is unknown, so the webhook must add it to each pod; without the webhook, want --signer-ca";
+    "the signer's CA is unknown, so the webhook must add it to each pod; without the webhook, pass --signer-ca";
 
 impl ManifestDocument<'_> {
     /// The text after the injection.
@@ -178,7 +178,7 @@ impl ManifestDocument<'_> {
         match rewrite::change_text(text, *format, self.value(), wanted, pointers) {
             Some(ChangedText::Edited(text)) => Ok(text),
             Some(ChangedText::Rewritten(text)) => {
-                let problem = "its text cannot be edited in place, so it is written anew, without comments and anchors";
+                let problem = "its text cannot be edited in place, so it is rewritten without comments and anchors";
                 warnings.push(whole.about(problem));
                 Ok(text)
             }
@@ -290,7 +290,7 @@ impl ManifestObject<'_> {
                 "its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed",
             ),
             _ => self.about(format_args!(
-                "{} requests kraftlet, but inject does not know this kind of template; its pods need the webhook",
+                "{} requests kraftlet, but inject does not support this kind of template; its pods need the webhook",
                 quoted(&place.trim_start_matches('/').replace('/', "."))
             )),
         };
@@ -299,14 +299,14 @@ impl ManifestObject<'_> {
 
     fn report_line(&self, context: &ManifestContext<'_>) -> Option<String> {
         let result = match (self.plan(context).ok()?, text(self.value, "kind")) {
-            (Some(ObjectPlan { plan, .. }), _) if plan.operations.is_empty() => "unchanged: it has kraftlet",
+            (Some(ObjectPlan { plan, .. }), _) if plan.operations.is_empty() => "unchanged: it already has kraftlet",
             (Some(_), _) => "injected",
             (None, Some("StatefulSet" | "Pod")) => "skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
             (None, Some("ConfigMap")) => {
                 let cluster = context.index.settings(context.namespace(self.value), object_name(self.value)).ok()?;
                 cluster.lacks_formed_mark().then_some(MARK_NOTE)?
             }
-            (None, _) => self.value.pointer("/spec/template").and(Some("skipped: it is no StatefulSet or Pod"))?,
+            (None, _) => self.value.pointer("/spec/template").and(Some("skipped: it is not a StatefulSet or a Pod"))?,
         };
         Some(self.about(result))
     }
@@ -332,7 +332,7 @@ impl ManifestObject<'_> {
         warnings.extend(plan.warnings.iter().map(|warning| self.about(warning)));
         let namespace = context.namespace(self.value).to_owned();
         if namespace.is_empty() {
-            let message = self.about("a policy is for the pods of one namespace; want --namespace");
+            let message = self.about("a policy applies to the pods of one namespace; specify it with --namespace");
             return Err(InjectionRefusal::new(Reason::NamespaceUnknown, message));
         }
         let kafka = KafkaContainer::find(self.value.pointer("/spec/template").unwrap_or(&Value::Null))?;

@@ -75,7 +75,7 @@ pub(crate) fn init_network_warning(pod: &Value, init_containers: &[Value], init:
     })?;
     let problem = format!("{init} has no network, because {} starts after it", mesh.proxy);
     Some(format!(
-        "{problem}; want the proxy as a native sidecar before it, or the annotation {}",
+        "{problem}; run the proxy as a native sidecar that starts first, or set the annotation {}",
         mesh.outbound_exclusions
     ))
 }
@@ -89,7 +89,7 @@ pub(crate) fn agent_port_warning(pod: &Value, port: u16) -> Option<String> {
         return None;
     }
     let problem = format!("with strict mutual TLS, Istio rejects probes and kraftlet's webhook on port {port}");
-    Some(format!("{problem}; want it in the annotation {ISTIO_INBOUND_EXCLUSIONS}"))
+    Some(format!("{problem}; add the port to the annotation {ISTIO_INBOUND_EXCLUSIONS}"))
 }
 
 fn starts_before(init_containers: &[Value], first: &str, second: &str) -> bool {

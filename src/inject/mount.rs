@@ -75,7 +75,7 @@ impl AgentMounts {
         for volume in self.disks.iter().filter_map(|mount| text(mount, "name")) {
             let Some(kind) = kafka.ephemeral_volume_kind(volume) else { continue };
             let logs = format!("container {} keeps Kafka's logs on the volume {volume}", kafka.name);
-            let message = format!("{logs}, an {kind}: they are deleted with the pod");
+            let message = format!("{logs}, an {kind}, so they are deleted with the pod");
             if is_formed_voter {
                 kafka.refuse_unless_accepted(Reason::DiskEphemeral, message)?;
             } else {
@@ -114,7 +114,7 @@ pub(crate) fn check_image_volumes(
     });
     let Some((disk, volume)) = hidden else { return Ok(()) };
     let problem = format!("the image's VOLUME {volume} hides the disk at {} from Kafka", quoted(disk));
-    let want = format!("want the disk at {volume}, with a subPath if it has data");
+    let want = format!("mount the disk at {volume}, with a subPath if it has data");
     let message = format!("container {}: with containerd, {problem}; {want}", kafka.name);
 
     let has_owner = kafka.patch.pod.pointer("/metadata/ownerReferences").is_some();
@@ -147,7 +147,7 @@ pub(crate) fn with_writable_outer_mounts(mut mounts: Vec<Value>, kafka: &KafkaCo
 }
 
 fn log_dirs(pool: &Pool, cluster: &Cluster) -> Vec<NeededPath> {
-    let what = "a log directory in the settings; want a persistent volume there, or another storage.logDirs";
+    let what = "a log directory in the settings; mount a persistent volume there, or change storage.logDirs";
     let folders = cluster.templates.log_dirs_of(pool.roles).iter().chain(&cluster.templates.metadata_log_dir);
     let mut paths = Vec::from_iter(folders.map(|folder| NeededPath::required(folder, what)));
 
@@ -160,18 +160,18 @@ fn log_dirs(pool: &Pool, cluster: &Cluster) -> Vec<NeededPath> {
 
 /// Refuses a properties file of an attached Kafka that the sidecar cannot read, because it is in no mount.
 pub(crate) fn check_attached_file(kafka: &mut KafkaContainer<'_>, path: &str) -> Result<(), InjectionRefusal> {
-    let what = "the file in kraftlet.dev/server-properties; want a file in a volume, which the sidecar can read";
+    let what = "the file in kraftlet.dev/server-properties; put the file in a volume, so that the sidecar can read it";
     add_mounts(&mut Vec::new(), kafka, &[NeededPath::required(path, what)])
         .or_else(|refusal| kafka.refuse_unless_accepted(refusal.reason(), refusal.to_string()))
 }
 
 /// The files and folders in the settings that have to be mounted in Kafka's container.
 fn settings_files(cluster: &Cluster) -> Vec<NeededPath> {
-    let a_file = "a file in the settings; want the volume with it there";
+    let a_file = "a file in the settings; mount the volume that contains it";
     let mut files = Vec::new();
     for certificate in cluster.certificates.values() {
         if let ConfiguredSource::Mounted(folder) = &certificate.source {
-            let what = "the folder of a certificate in the settings; want the volume with it there";
+            let what = "the folder of a certificate in the settings; mount the volume that contains it";
             files.push(NeededPath::required(folder, what));
         }
         let of_certificate = certificate.trust_anchor_files.iter().chain(&certificate.store_password_file);

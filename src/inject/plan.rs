@@ -55,8 +55,9 @@ impl<'a> ControllingOwner<'a> {
         let controls = |owner: &&Value| owner.get("controller").and_then(Value::as_bool) == Some(true);
         let owner = list(pod.get("metadata"), "ownerReferences").iter().find(controls);
         let name = owner.and_then(|owner| text(owner, "name")).or_else(|| former_owner(pod)).ok_or_else(|| {
-            let message = "the pod has no controlling owner, whose name determines the Kafka node; want a \
-                           StatefulSet, or another owner with pods <name>-<ordinal>";
+            let message =
+                "the pod has no controlling owner, whose name determines the Kafka node; use a StatefulSet, or another \
+                 owner whose pods are named <name>-<ordinal>";
             InjectionRefusal::new(Reason::PodOwnerMissing, message)
         })?;
         Ok(Self { name, service: pod.pointer("/spec/subdomain").and_then(Value::as_str), namespace })
@@ -130,8 +131,8 @@ fn check_variables(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), 
     };
 
     let lines = Vec::from_iter(findings.iter().map(|finding| format!("  {finding}")));
-    let advice =
-        "kraftlet new-cluster --from FILE does that for a new cluster, and kubectl kraftlet adopt for one with data";
+    let advice = "kraftlet new-cluster --from FILE does this for a new cluster, and kubectl kraftlet adopt for a \
+                  cluster with data";
     let message = format!("container {}: remove these variables; {advice}:\n{}", kafka.name, lines.join("\n"));
     Err(InjectionRefusal::new(Reason::PropertiesInvalid, message))
 }
@@ -147,7 +148,7 @@ fn add_warnings(kafka: &mut KafkaContainer<'_>, cluster: &Cluster) {
 
     kafka.patch.warnings.extend(ignored_file_warning(kafka));
     if kafka.container.pointer("/lifecycle/postStart").is_some() {
-        let risk = "if it runs a tool without TLS, it fails, and the kubelet then stops Kafka";
+        let risk = "if the hook runs a tool without TLS, it fails, and the kubelet then stops Kafka";
         kafka.patch.warnings.push(format!("container {} keeps its postStart hook; {risk}", kafka.name));
     }
 
@@ -165,15 +166,18 @@ fn ignored_file_warning(kafka: &KafkaContainer<'_>) -> Option<String> {
         (path.ends_with("server.properties") || (Some(path) == folder && !is_ephemeral)).then_some(path)
     });
     let problem = format!("a server.properties in the mount {} has no effect", quoted(paths.next()?));
-    Some(format!("container {}: {problem}; want its lines in the setting properties or propertiesFolder", kafka.name))
+    Some(format!(
+        "container {}: {problem}; move its properties to the setting `properties`, or to propertiesFolder",
+        kafka.name
+    ))
 }
 
 /// A pod with certificates from the signer cannot start without the signer's CA. [`manage`] does not check this, because
 /// the webhook adds a missing CA to the pods of an injected StatefulSet.
 pub(crate) fn check_signer_ca(cluster: &Cluster, config: &InjectionConfig) -> Result<(), InjectionRefusal> {
     if agent_containers::needs_signer(cluster) && config.signer_ca.is_none() {
-        let message = "the settings have certificates from the signer, whose CA is unknown; install the signer first; \
-                       kraftlet inject needs --signer-ca";
+        let message = "the settings use certificates from the signer, whose CA is unknown; install the signer first, \
+                       and pass --signer-ca if you use kraftlet inject";
         return Err(InjectionRefusal::new(Reason::SignerCaMissing, message));
     }
     Ok(())
@@ -222,8 +226,9 @@ fn owner_name(object: &Value) -> Option<&str> {
 pub(crate) fn pool<'a>(set: &str, cluster: &'a Cluster) -> Result<&'a Pool, InjectionRefusal> {
     cluster.pools.iter().find(|pool| pool.stateful_set == set).ok_or_else(|| {
         let pools = cluster.pool_names();
-        let message =
-            format!("StatefulSet {set} has no pool in the settings; they have pools for {pools} (pools[].statefulSet)");
+        let message = format!(
+            "StatefulSet {set} has no pool in the settings, which have pools for {pools} (pools[].statefulSet)"
+        );
         InjectionRefusal::new(Reason::StatefulSetUnknown, message)
     })
 }
@@ -234,7 +239,7 @@ fn check_service(set: ControllingOwner<'_>, pool: &Pool) -> Result<(), Injection
     if service != want {
         let found = format!("StatefulSet {} has serviceName {}", set.name, quoted(service));
         let message =
-            format!("{found}; `service` in the settings is {want:?}, so the names of its pods would not resolve");
+            format!("{found}, but `service` in the settings is {want:?}, so the names of its pods would not resolve");
         return Err(InjectionRefusal::new(Reason::ServiceNameMismatch, message));
     }
     Ok(())
@@ -244,7 +249,7 @@ fn check_run_folder(cluster: &Cluster) -> Result<(), InjectionRefusal> {
     let run_folder = cluster.templates.run_folder.to_string();
     if run_folder.contains('{') {
         let message =
-            format!("runFolder in the settings is {run_folder:?}; want one path for all pods, without braces");
+            format!("runFolder in the settings is {run_folder:?}, expected one path for all pods, without braces");
         return Err(InjectionRefusal::new(Reason::SettingsInvalid, message));
     }
     Ok(())
@@ -258,7 +263,7 @@ fn check_secrets(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Result<(), In
         {
             let (name, list) = (&certificate.name, SECRETS_ANNOTATION);
             let message = format!(
-                "certificate {name}: the settings take it from the Secret {secret}, which the pod does not allow; want \
+                "certificate {name}: the settings take it from the Secret {secret}, which the pod does not allow; add \
                  the annotation {list}: {secret}"
             );
             return Err(InjectionRefusal::new(Reason::SecretNotAllowed, message));
@@ -279,10 +284,10 @@ fn release_warning(kafka: &KafkaContainer<'_>, cluster: &Cluster) -> Option<Stri
     let found = format!("the image {image} has Kafka {major}.{minor}");
     let support = match format!("{major}.{minor}").parse::<KafkaVersion>() {
         Ok(release) if release.is_known() => "",
-        Ok(_) => ", which is newer than kraftlet knows",
-        Err(_) => ", which kraftlet does not support (want 3.7 or newer)",
+        Ok(_) => ", which is newer than the releases known to kraftlet",
+        Err(_) => ", which kraftlet does not support (expected 3.7 or newer)",
     };
-    Some(format!("container {name}: {found}{support}; the settings have kafkaVersion {version}"))
+    Some(format!("container {name}: {found}{support}, but the settings have kafkaVersion {version}"))
 }
 
 /// Adds the label by which `kubectl kraftlet` finds pods. An existing one is kept, because a Service may select by it.
@@ -292,7 +297,7 @@ fn add_cluster_label(patch: &mut PodPatch<'_>, cluster: &str) -> Result<(), Inje
         None => patch.set("/metadata/labels", label, json!(cluster)),
         Some(found) if found == cluster => {}
         Some(found) => {
-            let want = format!("want {cluster:?}, the name of the cluster, or no such label");
+            let want = format!("set it to {cluster:?}, the name of the cluster, or remove it");
             return Err(InjectionRefusal::new(
                 Reason::LabelMismatch,
                 format!("label {label} is {}; {want}", quoted(found)),
@@ -346,7 +351,7 @@ fn add_items(patch: &mut PodPatch<'_>, key: &str, items: Vec<Value>) {
         };
         if !changed.is_empty() {
             let changed = changed.join(", ");
-            repaired.push(format!("{key} {name}: {changed} was changed after the injection and is restored"));
+            repaired.push(format!("{key} {name}: {changed} was changed after the injection and has been restored"));
         }
     }
 
@@ -379,7 +384,7 @@ fn keep_other_version<'a>(pod: &'a Value, version: &str) -> PodPatch<'a> {
     if has_named(list(pod.get("spec"), "initContainers"), name) {
         add_items(&mut patch, "initContainers", vec![json!({"name": name, "restartPolicy": "Always"})]);
     }
-    let advice = format!("to use {VERSION}, first run kraftlet uninject of that version");
+    let advice = format!("to use {VERSION}, first run kraftlet uninject with the version that was injected");
     patch.warnings.push(format!("kraftlet {version} was injected before and is kept; {advice}"));
     patch
 }

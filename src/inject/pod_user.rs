@@ -23,7 +23,7 @@ impl PodUser {
     pub(crate) fn of(kafka: &KafkaContainer<'_>) -> Result<Self, InjectionRefusal> {
         let declared_user = declared_id(kafka, "runAsUser");
         if declared_user == Some(0) {
-            let message = format!("container {} runs as root; want a `runAsUser` above 0", kafka.name);
+            let message = format!("container {} runs as root; set `runAsUser` to a value above 0", kafka.name);
             return Err(InjectionRefusal::new(Reason::ContainerRunsAsRoot, message));
         }
         match annotation(kafka.patch.pod, USER_ANNOTATION) {
@@ -62,14 +62,18 @@ pub(crate) fn root_refusal(pod: &Value) -> Option<InjectionRefusal> {
 /// A warning if a manifest has ids although the platform assigns them. An earlier injection may have written them.
 pub(crate) fn assigned_ids_warning(kafka: &KafkaContainer<'_>) -> Option<String> {
     let key = ["runAsUser", "runAsGroup", "fsGroup"].into_iter().find(|key| declared_id(kafka, key).is_some())?;
-    let warning = format!("the pod has {key}, but {USER_ANNOTATION} says that its ids are {ASSIGNED}; want no {key}");
+    let warning =
+        format!("the pod has {key}, but {USER_ANNOTATION} specifies that its ids are {ASSIGNED}; remove {key}");
     matches!(PodUser::of(kafka), Ok(PodUser::Assigned)).then_some(warning)
 }
 
 /// A warning if the injection writes the image's user into a manifest that has none.
 pub(crate) fn fixed_ids_warning(kafka: &KafkaContainer<'_>) -> Option<String> {
     let Ok(PodUser::Fixed { user, .. }) = PodUser::of(kafka) else { return None };
-    let written = format!("container {} has no runAsUser, so the image's id {user} is written", kafka.name);
+    let written = format!(
+        "container {} has no runAsUser, so the image's user id {user} is written into the pod spec",
+        kafka.name
+    );
     let advice = format!("if the platform assigns the ids, as OpenShift does, set {USER_ANNOTATION}: {ASSIGNED}");
     declared_id(kafka, "runAsUser").is_none().then(|| format!("{written}; {advice}"))
 }

@@ -61,7 +61,8 @@ pub(crate) fn plan(pod: &Value, reinjection: Reinjection, inject: impl Fn(&Value
     let mut warnings = repair.warnings;
     if version != VERSION {
         warnings = fresh.warnings;
-        warnings.push(format!("the injection of kraftlet {} is replaced by that of {VERSION}", quoted(version)));
+        warnings
+            .push(format!("the injection of kraftlet {} is replaced by the injection of {VERSION}", quoted(version)));
     }
     if reinjection != Reinjection::ReplaceWithImage {
         warnings.extend(image_warning(pod, &wanted));
@@ -110,7 +111,8 @@ fn patched(mut pod: Value, operations: &[PatchOperation]) -> Result<Value, Injec
 }
 
 fn not_editable() -> InjectionRefusal {
-    let message = "the earlier injection cannot be replaced in the pod's present form; want it as kubectl prints it";
+    let message =
+        "the earlier injection cannot be replaced in the pod's current form; provide the manifest as kubectl prints it";
     InjectionRefusal::new(Reason::ManifestInvalid, message)
 }
 

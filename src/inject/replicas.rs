@@ -39,8 +39,8 @@ pub(crate) fn ordinals_warning(
         return Ok(None);
     }
     let message = format!(
-        "the ordinals of StatefulSet {} start at {found} (spec.ordinals.start); those of its pool in the settings start \
-         at {wanted} (ordinalsStart)",
+        "the ordinals of StatefulSet {} start at {found} (spec.ordinals.start), but the ordinals of its pool in the \
+         settings start at {wanted} (ordinalsStart)",
         pool.stateful_set
     );
     let has_no_pod_of_pool = found >= u64::from(pool.ordinals().end) || found.saturating_add(replicas) <= wanted;

@@ -100,7 +100,7 @@ fn client_namespace_warning(cluster: &Cluster) -> Option<String> {
     let namespaces = cluster.clients.as_ref()?.namespaces();
     let skipped = namespaces.into_iter().find(|name| NAMESPACES_WITHOUT_WEBHOOK.contains(name))?;
     Some(format!(
-        "clients.allow has the namespace {skipped}, where the webhook adds no sidecar; want the application in another \
-         namespace, or its manifest from kraftlet inject --signer-ca"
+        "clients.allow has the namespace {skipped}, where the webhook adds no sidecar; move the application to another \
+         namespace, or generate its manifest with kraftlet inject --signer-ca"
     ))
 }

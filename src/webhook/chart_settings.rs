@@ -72,9 +72,9 @@ pub(crate) async fn check_name<F: Fn() -> Result<(), InjectionRefusal>>(
         };
         if is_replaced {
             let message = format!(
-                "release {release} runs the cluster {other}, which the empty cluster {} would replace; want the former \
-                 fullnameOverride and nameOverride. If a new cluster is intended, set {ACCEPT_ANNOTATION}: {reason} \
-                 in settingsAnnotations",
+                "release {release} runs the cluster {other}, which the empty cluster {} would replace; restore the \
+                 previous fullnameOverride and nameOverride. If a new cluster is intended, set {ACCEPT_ANNOTATION}: \
+                 {reason} in settingsAnnotations",
                 cluster.name
             );
             return Err(InjectionRefusal::new(reason, message));

@@ -161,7 +161,10 @@ impl Webhook {
             (&Method::POST, REVIEW_PATH | EVICTION_PATH | GUARDED_EVICTION_PATH | BINDING_PATH)
                 if self.requires_certificate && !is_verified =>
             {
-                text_response(StatusCode::FORBIDDEN, "a review needs a client certificate of a CA in --client-ca\n")
+                text_response(
+                    StatusCode::FORBIDDEN,
+                    "a review needs a client certificate issued by a CA in --client-ca\n",
+                )
             }
             (&Method::POST, REVIEW_PATH) => self.review(request, from).await,
             (&Method::POST, EVICTION_PATH | GUARDED_EVICTION_PATH | BINDING_PATH) => {
@@ -171,7 +174,7 @@ impl Webhook {
             }
             (&Method::GET, "/livez" | "/readyz") => text_response(StatusCode::OK, "ok\n"),
             (&Method::GET, "/metrics") => response(StatusCode::OK, METRICS_CONTENT_TYPE, self.metrics.render()),
-            _ => text_response(StatusCode::NOT_FOUND, "no such path; want /admit, /livez, /readyz or /metrics\n"),
+            _ => text_response(StatusCode::NOT_FOUND, "no such path, expected /admit, /livez, /readyz or /metrics\n"),
         }
     }
 
@@ -180,7 +183,7 @@ impl Webhook {
         let is_guarded = request.uri().path() == GUARDED_EVICTION_PATH;
         let parsed = timeout(READ_TIMEOUT, self.parse_review(request.into_body())).await.unwrap_or_else(|_| {
             let seconds = READ_TIMEOUT.as_secs();
-            Err(format!("the review was not read within {seconds} s, because there are too many others"))
+            Err(format!("the review was not read within {seconds} s, because too many other reviews are in progress"))
         });
         // The permit is returned when the response is complete.
         let (mut admission, permit) = match parsed {
@@ -429,7 +432,9 @@ impl Webhook {
     async fn parse_review(&self, body: Bytes) -> Result<(AdmissionRequest, SemaphorePermit<'_>), String> {
         let memory = memory_estimate::estimate_json(&body);
         if memory > MAX_REVIEW_MEMORY {
-            return Err(format!("the review would take {memory} bytes in memory; want at most {MAX_REVIEW_MEMORY}"));
+            return Err(format!(
+                "the review would take {memory} bytes in memory, expected at most {MAX_REVIEW_MEMORY}"
+            ));
         }
         // The conversion cannot fail after the check above, and the semaphore is never closed.
         let memory = u32::try_from(memory).unwrap_or(u32::MAX);

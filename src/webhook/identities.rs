@@ -150,7 +150,7 @@ impl RecordedCluster {
         };
         if RecordPlace::of_identity(api, name).change(change).await? {
             let namespace = api.namespace();
-            tracing::info!(namespace, "the identity of cluster {name} is written to {STATE_CONFIG_MAP}");
+            tracing::info!(namespace, "the identity of cluster {name} was written to {STATE_CONFIG_MAP}");
         }
         Ok(matches!(
             evidence,
@@ -182,7 +182,8 @@ impl RecordedCluster {
             // Without a record, the initial voters are unknown. So no disk may be formatted as one of them.
             (None, AgentEvidence::Reported(report)) => formed(&report.cluster_id),
             (None, AgentEvidence::NoneResponds | AgentEvidence::MajorityReady) => {
-                let message = "the record is missing, and the running agents do not respond; check the NetworkPolicies";
+                let message = "the cluster's stored identity is missing, and the running agents do not respond; check \
+                               the NetworkPolicies";
                 Err(ReportedError::retryable(Reason::AgentUnreachable, message))
             }
         }

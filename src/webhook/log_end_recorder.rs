@@ -93,7 +93,7 @@ impl ClusterRecording {
         if let Err(error) = &result
             && !self.has_failed
         {
-            let message = format!("the log ends of cluster {name} are not recorded: {}", error_chain(error));
+            let message = format!("the log end offsets of cluster {name} cannot be recorded: {}", error_chain(error));
             tracing::warn!(namespace = api.namespace(), reason = error.reason().name(), "{message}");
         }
         self.has_failed = result.is_err();
@@ -174,7 +174,7 @@ async fn query_agent(agent: SocketAddr) -> Result<Option<(SocketAddr, LogEnds)>,
         Ok(report) if report.nodes.is_empty() => Ok(None),
         Ok(report) => Ok(Some((agent, report))),
         Err(error) => {
-            let message = format!("the agent at {agent} does not report them; it may be unreachable");
+            let message = format!("the agent at {agent} does not report the offsets; it may be unreachable");
             Err(ReportedError::retryable(error.reason(), message))
         }
     }

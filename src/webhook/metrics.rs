@@ -109,23 +109,26 @@ impl WebhookMetrics {
     /// In the text format of OpenMetrics 1.0.
     pub fn render(&self) -> String {
         let mut metrics = Registry::default();
-        let help = "Admission reviews. The reason is Admitted, or that of the refusal";
+        let help = "Admission reviews. The reason label is Admitted, or the reason for the refusal";
         metrics.register("kraftlet_webhook_reviews", help, self.reviews.clone());
-        let help = "The time from a received review to its response, without stop checks and removal checks";
+        let help = "Time from receiving a review to responding, excluding stop checks and removal checks";
         metrics.register_with_unit("kraftlet_webhook_review_duration", help, Unit::Seconds, self.durations.clone());
         let (name, not_after) = ("kraftlet_webhook_certificate_not_after_timestamp", &self.certificate_not_after);
         metrics.register_with_unit(name, "When the serving certificate expires", Unit::Seconds, not_after.clone());
         let name = "kraftlet_webhook_certificate_warning_timestamp";
-        let help = "From when on the end of the serving certificate, or of one of its CAs, needs a person";
+        let help = "When the upcoming expiry of the serving certificate, or of one of its CAs, starts to require \
+                    manual action";
         metrics.register_with_unit(name, help, Unit::Seconds, self.certificate_warning.clone());
-        let help = "The running clusters whose log ends cannot be recorded, so that an old disk may pass as current";
+        let help = "Running clusters whose log end offsets cannot be recorded, so an outdated disk may be mistaken for \
+                    a current one";
         metrics.register("kraftlet_webhook_unrecorded_clusters", help, self.unrecorded_clusters.clone());
         let refused = Family::<[(&str, String); 2], Gauge>::default();
         for ((namespace, pod), refusal) in lock(&self.refusals).iter() {
             let labels = [("pod_namespace", namespace.clone()), ("pod_name", pod.clone())];
             refused.get_or_create(&labels).set(unix_seconds(refusal.at));
         }
-        let help = "When the eviction or the rolling update of a pod was last refused. No sample after it was admitted";
+        let help = "When the eviction or the rolling update of a pod was last refused. The sample disappears once the \
+                    stop is admitted";
         metrics.register_with_unit("kraftlet_webhook_disruption_refused_timestamp", help, Unit::Seconds, refused);
         let mut written = String::new();
         // Writing to a string cannot fail.

@@ -53,13 +53,13 @@ use crate::webhook::serving_issuer::{WebhookCertificate, WebhookClientVerifier};
 
 /// Run the admission webhook that adds kraftlet to pods.
 #[derive(Debug, Args)]
-#[command(after_help = "The webhook issues and renews its serving certificate, and adds its CA to the caBundle. \
-With --certificate-folder another tool does both, such as cert-manager with its cainjector.")]
+#[command(after_help = "The webhook issues and renews its serving certificate, and adds its CA to the caBundle. With \
+--certificate-folder, another tool does both, such as cert-manager with its cainjector.")]
 pub struct WebhookArgs {
     /// The port to listen on, with TLS
     #[arg(long, default_value_t = 9443)]
     port: u16,
-    /// The image of kraftlet that is added to pods
+    /// The kraftlet image that is added to pods
     #[arg(long, env = "KRAFTLET_IMAGE")]
     image: String,
     /// The Service of the webhook; the serving certificate is issued for its names
@@ -205,8 +205,8 @@ impl WebhookMaintenance<'_> {
             Some(next) => self.certificates.set_next(next),
             None if matches!(published, Ok(true)) => tracing::warn!(
                 reason = Reason::CaBundleInvalid.name(),
-                "the webhook's CA was removed from a caBundle, so the API server could not call it; it was added again. \
-                 A GitOps tool must ignore that field"
+                "the webhook's CA was removed from a caBundle, so the API server could not call the webhook; the CA \
+                 was added again. Configure your GitOps tool to ignore that field"
             ),
             None => {}
         }

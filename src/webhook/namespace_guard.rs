@@ -90,7 +90,7 @@ async fn guard(api: &ApiClient, namespace: &str) -> ApiResult<bool> {
         // With the version, a value that a person has set meanwhile is not overwritten.
         let version = found.pointer("/metadata/resourceVersion");
         api.patch(&path, &json!({"metadata": {"resourceVersion": version, "labels": {GUARD_LABEL: "true"}}})).await?;
-        tracing::info!(namespace, "the namespace has got the label {GUARD_LABEL}");
+        tracing::info!(namespace, "the label {GUARD_LABEL} was set on the namespace");
     }
     Ok(has_kafka)
 }

@@ -75,7 +75,7 @@ async fn check_pod(pod: RemovedPod, deadline: Instant) -> Result<(), String> {
 pub(crate) fn not_queried(pod: &str, error: &AgentError) -> String {
     let cause = match error {
         AgentError::Unreachable(error) if error.is_peer_absent() => {
-            format!("it does not run, or a NetworkPolicy rejects the connection ({error})")
+            format!("it is not running, or a NetworkPolicy rejects the connection ({error})")
         }
         AgentError::Unreachable(_) | AgentError::TimedOut { .. } => {
             "a NetworkPolicy may block the connection".to_owned()
@@ -130,7 +130,7 @@ mod tests {
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let agent = closed.local_addr().unwrap().to_string();
         let want = format!(
-            "the agent of events-3 cannot be queried: it does not run, or a NetworkPolicy rejects the connection \
+            "the agent of events-3 cannot be queried: it is not running, or a NetworkPolicy rejects the connection \
              (cannot connect to {agent})"
         );
         let pods =

@@ -103,8 +103,8 @@ impl<F: Fn() -> Result<(), InjectionRefusal>> SettingsChange<'_, F> {
         let parsed = cluster::parse_settings(SETTINGS_KEY, stored.as_bytes()).ok();
         let Some(cluster) = parsed.or_else(|| cluster::parse_known_settings(stored.as_bytes())) else {
             // A refusal would also keep out the change that corrects them.
-            let message = "the former settings cannot be read, so this change was not checked; compare the \
-                           clusterId yourself. init still guards the disks and the retention";
+            let message = "the previous settings cannot be read, so this change was not checked; compare the clusterId \
+                           yourself. init still guards the disks and the retention";
             return Ok(vec![Reason::ChangeNeedsCare.with_message(message)]);
         };
         if !after.is_null() {
@@ -210,9 +210,9 @@ fn records_of(config_map: &Value) -> ConfigMapData {
 fn loss_refusal(record: StateRecord) -> InjectionRefusal {
     let reason = record.reason_of_loss();
     let message = format!(
-        "only the present ConfigMap has {}, and this change would lose it; try again in {} minutes, when it is in \
-         ConfigMap {STATE_CONFIG_MAP}, or run kubectl kraftlet revoke --restore. To give it up, set the annotation \
-         {ACCEPT_ANNOTATION}: {reason}",
+        "only the current ConfigMap has {}, and this change would lose it; try again in {} minutes, when it has been \
+         copied to ConfigMap {STATE_CONFIG_MAP}, or run kubectl kraftlet revoke --restore. To discard it, set the \
+         annotation {ACCEPT_ANNOTATION}: {reason}",
         record.name(),
         COPY_INTERVAL.as_secs() / 60
     );

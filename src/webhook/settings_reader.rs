@@ -187,8 +187,10 @@ impl SettingsReader {
         // An API server calls for all namespaces: one that has reached its limit must not use up that of the caller.
         let counted = per_namespace.check(&key, now).and_then(|_| per_caller.acquire(caller, now));
         counted.and_then(|()| per_namespace.acquire(&key, now)).map_err(|wait| {
-            let message =
-                format!("settings of namespace {namespace} are read too often; try again in {} s", wait.as_secs() + 1);
+            let message = format!(
+                "the settings of namespace {namespace} are read too often; try again in {} s",
+                wait.as_secs() + 1
+            );
             InjectionRefusal::new(Reason::SettingsReadLimitExceeded, message)
         })
     }

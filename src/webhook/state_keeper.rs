@@ -44,7 +44,7 @@ pub(crate) async fn run<Permit>(
                         tracing::warn!(
                             namespace,
                             reason,
-                            "the records of {name} are not copied: {}",
+                            "the stored state of {name} cannot be copied: {}",
                             error_chain(&error)
                         );
                     }
@@ -82,7 +82,7 @@ async fn update_state(api: &ApiClient, name: &str, log_ends: &LogEndRecorder) ->
     RecordedCluster::from(&settings.cluster).update(api, None).await?;
     for record in settings.copy_to_state(api).await? {
         let namespace = api.namespace();
-        tracing::info!(namespace, "{} of ConfigMap {name} is copied to {STATE_CONFIG_MAP}", record.name());
+        tracing::info!(namespace, "{} of ConfigMap {name} was copied to {STATE_CONFIG_MAP}", record.name());
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ enum ZoneUnknown {
     Api(#[from] ApiError),
     #[error("too many pods are being scheduled")]
     Busy,
-    #[error("the API server does not respond in time")]
+    #[error("the API server did not respond in time")]
     TimedOut,
 }
 

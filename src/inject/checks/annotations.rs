@@ -43,7 +43,7 @@ pub(crate) fn warnings(object: &Value) -> Vec<String> {
         let is_misplaced = |name: &&str| found.get(name).is_some() && annotation(template, name).is_none();
         for name in POD_ANNOTATIONS.into_iter().filter(is_misplaced).filter(|name| !is_intended(name)) {
             warnings
-                .push(format!("{name} has no effect: it is {place}; want it in spec.template.metadata.annotations"));
+                .push(format!("{name} has no effect: it is {place}; move it to spec.template.metadata.annotations"));
         }
     }
     let names = annotations_of(template).map(|(name, _)| name).take(MAX_COMPARED_NAMES);
@@ -80,7 +80,7 @@ pub(crate) fn is_checked_place(pointer: &str) -> bool {
 pub(crate) fn check_types(pod: &Value) -> Result<(), InjectionRefusal> {
     let mut own = annotations_of(pod).filter(|(name, _)| POD_ANNOTATIONS.contains(&name.as_str()));
     let Some((name, value)) = own.find(|(_, value)| !value.is_string()) else { return Ok(()) };
-    let message = format!("annotation {name}: {value} is not a string; want the value in quotes");
+    let message = format!("annotation {name}: {value} is not a string; put the value in quotes");
     Err(InjectionRefusal::new(Reason::AnnotationInvalid, message))
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn warning(kafka: &KafkaContainer<'_>) -> Option<String> {
     (heap_bytes(heap)? >= quantity_bytes(limit)?).then(|| {
         let problem = format!("container {} has -Xmx{heap} and a memory limit of {limit}", kafka.name);
         format!(
-            "{problem}, so it is killed when the heap fills; want a heap of at most half the limit in KAFKA_HEAP_OPTS"
+            "{problem}, so it is killed when the heap fills; set the heap to at most half the limit in KAFKA_HEAP_OPTS"
         )
     })
 }

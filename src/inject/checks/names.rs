@@ -17,16 +17,17 @@ pub(crate) fn address_warnings(stateful_set: &str, cluster: &Cluster) -> Vec<Str
     if stateful_set.len() > MAX_STATEFUL_SET_NAME {
         let length = stateful_set.len();
         warnings.push(format!(
-            "its name has {length} characters, so Kubernetes cannot create its pods; want at most {MAX_STATEFUL_SET_NAME}"
+            "its name has {length} characters, so Kubernetes cannot create its pods; shorten it to at most \
+             {MAX_STATEFUL_SET_NAME}"
         ));
     }
     if cluster.templates.host.to_string() == "{pod}" {
         let problem = "`host` is only the name of the pod, which other pods resolve only if a Service has that name";
-        warnings.push(format!("{problem}; want {{pod}}.{{service}}"));
+        warnings.push(format!("{problem}; set `host` to {{pod}}.{{service}}"));
     }
     let bind_host = cluster.templates.bind_host.to_string();
     if bind_host == "localhost" || bind_host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback()) {
-        warnings.push(format!("`bindHost` is {bind_host}, which no other pod can reach; want no `bindHost`"));
+        warnings.push(format!("`bindHost` is {bind_host}, which no other pod can reach; remove `bindHost`"));
     }
     warnings
 }
@@ -42,10 +43,10 @@ pub(crate) fn pod_warnings(pod: &Value, namespace: Option<&str>, cluster: &Clust
     let policy = text(spec, "dnsPolicy").unwrap_or("ClusterFirst");
     let effect = "so it uses the DNS of its machine, in which the names of the nodes do not resolve";
     if has_host_network && matches!(policy, "Default" | "ClusterFirst") {
-        let want = "want dnsPolicy: ClusterFirstWithHostNet";
+        let want = "set dnsPolicy: ClusterFirstWithHostNet";
         warnings.push(format!("the pod has hostNetwork and the dnsPolicy {policy}, {effect}; {want}"));
     } else if policy == "Default" {
-        warnings.push(format!("the pod has the dnsPolicy Default, {effect}; want ClusterFirst"));
+        warnings.push(format!("the pod has the dnsPolicy Default, {effect}; set dnsPolicy: ClusterFirst"));
     }
     if let Some((found, wanted)) = namespace.zip(cluster.namespace.as_deref())
         && found != wanted
@@ -65,11 +66,11 @@ pub(crate) fn service_warnings(service: &Value, pod: &Value, cluster: &Cluster) 
     }
     let name = object_name(service);
     if !is_headless(service) {
-        warnings.push(format!("Service {name} is not headless, so its pods get no DNS names; want clusterIP: None"));
+        warnings.push(format!("Service {name} is not headless, so its pods get no DNS names; set clusterIP: None"));
     }
     if service.pointer("/spec/publishNotReadyAddresses") != Some(&Value::Bool(true)) {
         warnings.push(format!(
-            "Service {name} gives DNS names only to ready pods, but the nodes need each other to become ready; want \
+            "Service {name} gives DNS names only to ready pods, but the nodes need each other to become ready; set \
              publishNotReadyAddresses: true"
         ));
     }

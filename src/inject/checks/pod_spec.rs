@@ -15,8 +15,8 @@ pub(super) fn probe_warning(kafka: &KafkaContainer<'_>, pool: &Pool, cluster: &C
         return None;
     }
     Some(format!(
-        "a {} does not listen on port {port}, so its livenessProbe restarts it again and again; want no probe, or \
-         {{exec: {{command: [\"true\"]}}}}",
+        "a {} does not listen on port {port}, so its livenessProbe restarts it repeatedly; remove the probe, or \
+         replace it with {{exec: {{command: [\"true\"]}}}}",
         pool.roles
     ))
 }
@@ -32,7 +32,8 @@ pub(super) fn spreading_warning(pod: &Value) -> Option<String> {
         return None;
     }
     Some(
-        "affinity has no podAntiAffinity, so the pods may share a machine; want one for kubernetes.io/hostname"
+        "affinity has no podAntiAffinity, so the pods may share a machine; add a podAntiAffinity for \
+         kubernetes.io/hostname"
             .to_owned(),
     )
 }

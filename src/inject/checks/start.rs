@@ -13,13 +13,14 @@ pub(crate) fn refusals(cluster: &Cluster, namespace: &str) -> Vec<String> {
     if cluster.is_formed() != Ok(true)
         && let Some(Err(error)) = cluster.cluster_id.as_ref().map(|id| id.check_for_new_cluster())
     {
-        refusals.push(format!("{error}; if the cluster has run, want `formed: true`"));
+        refusals.push(format!("{error}; if the cluster has run before, set `formed: true`"));
     }
     let version = cluster.kafka_version;
     if !version.is_known() && !cluster.has_chosen_metadata_version {
         let known = version.nearest_known();
         refusals.push(format!(
-            "an empty disk of Kafka {version} has an unknown layout; want `metadataVersion: \"{known}\"`"
+            "the disk layout of Kafka {version} is unknown, so an empty disk cannot be formatted; set \
+             `metadataVersion: \"{known}\"`"
         ));
     }
     refusals

@@ -26,8 +26,9 @@ pub(crate) fn warnings(
     warnings.extend(ports::warnings(pod, &kafka, pool, cluster));
     warnings.extend(pod_spec::spreading_warning(pod));
     if let Some(replicas) = set.pointer("/spec/replicas").filter(|replicas| !replicas.is_u64()) {
-        warnings
-            .push(format!("spec.replicas is {replicas}, which the API server refuses; want a number without quotes"));
+        warnings.push(format!(
+            "spec.replicas is {replicas}, which the API server refuses: expected a number without quotes"
+        ));
     }
     warnings.extend(volumes::warnings(set, &kafka, pool, cluster));
     warnings.extend(volumes::fixed_file_warnings(&kafka, cluster));

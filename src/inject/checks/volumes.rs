@@ -37,9 +37,9 @@ pub(crate) fn warnings(set: &Value, kafka: &KafkaContainer<'_>, pool: &Pool, clu
     for (name, (mount, is_same_dir)) in disks {
         let problem = match (claim_template(set, name), volume(kafka, name)) {
             _ if is_read_only(mount) => Some("is mounted with readOnly, so Kafka cannot write to it".to_owned()),
-            (Some(_), Some(volume)) if names_other_claim(volume, name) => {
-                Some("names a claim that is not used, because volumeClaimTemplates has the same name".to_owned())
-            }
+            (Some(_), Some(volume)) if names_other_claim(volume, name) => Some(
+                "names a PVC that is not used, because an entry of volumeClaimTemplates has the same name".to_owned(),
+            ),
             (Some(template), _) => claim_template_problem(template),
             (None, Some(volume)) => volume_problem(volume, has_several_pods && is_same_dir),
             (None, None) => {
@@ -62,8 +62,8 @@ pub(crate) fn fixed_file_warnings(kafka: &KafkaContainer<'_>, cluster: &Cluster)
         }
         for file in files.iter().filter(|file| fixed.iter().any(|mount| file.starts_with(mount))) {
             warnings.push(format!(
-                "{} never changes in a running pod, because its mount has a subPath or is a copy; want the whole \
-                 Secret or ConfigMap mounted as a folder",
+                "{} never changes in a running pod, because its mount has a subPath or is a copy; mount the whole \
+                 Secret or ConfigMap as a folder",
                 file.display()
             ));
         }
@@ -78,7 +78,8 @@ pub(crate) fn check_new_mounts(set: &Value, stored: &Value, cluster: &Cluster) -
     let known = sub_path_problems(stored, cluster);
     match sub_path_problems(set, cluster).iter().find(|problem| !known.contains(problem)) {
         Some(problem) if !annotation_lists(template, ACCEPT_ANNOTATION, reason.name()) => {
-            let accept = format!("To keep it, give the pod template the annotation {ACCEPT_ANNOTATION}: {reason}");
+            let accept =
+                format!("To keep the mount, give the pod template the annotation {ACCEPT_ANNOTATION}: {reason}");
             Err(InjectionRefusal::new(reason, format!("{problem}. {accept}")))
         }
         Some(_) | None => Ok(()),
@@ -98,7 +99,9 @@ pub(crate) fn users_folder_warnings(set: &Value, cluster: &Cluster) -> Vec<Strin
     let projected = list(volume.get("projected"), "sources").iter().map(|source| source.pointer("/secret/name"));
     let names = projected.chain([volume.pointer("/secret/secretName")]).flatten().filter_map(Value::as_str);
     for name in names.filter(|name| !is_dns_name(name)).map(quoted) {
-        warnings.push(format!("scramUsersFolder: no Secret can have the name {name}: name one in the pods' namespace"));
+        warnings.push(format!(
+            "scramUsersFolder: no Secret can have the name {name}: specify a Secret in the pods' namespace"
+        ));
     }
     warnings
 }
@@ -165,23 +168,23 @@ fn root_warning(set: &Value, kafka: &KafkaContainer<'_>, mount: &Value, log_dir:
     let is_folder = |volume: &Value| volume.get("emptyDir").or(volume.get("hostPath")).is_some();
     let is_file_system = claim_template(set, name).is_some() || !volume(kafka, name).is_some_and(is_folder);
     let problem = format!("the log directory {log_dir} is the root of the volume {}", quoted(name));
-    let want = "for a new disk, want a folder inside the mount";
-    (is_root && is_file_system).then(|| format!("{problem}, and init refuses it if it has lost+found; {want}"))
+    let want = "for a new disk, use a folder inside the mount";
+    (is_root && is_file_system).then(|| format!("{problem}, and init refuses it if it contains lost+found; {want}"))
 }
 
 fn claim_template_problem(template: &Value) -> Option<String> {
     let spec = template.get("spec")?;
     if text(spec, "volumeMode") == Some("Block") {
-        return Some("has the volumeMode Block, so it cannot be mounted; want Filesystem".to_owned());
+        return Some("has the volumeMode Block, so it cannot be mounted; set volumeMode: Filesystem".to_owned());
     }
     let is_read_only = list(Some(spec), "accessModes") == ["ReadOnlyMany"];
-    is_read_only.then(|| "has the access mode ReadOnlyMany, so Kafka cannot write to it; want ReadWriteOnce".to_owned())
+    is_read_only.then(|| "has the access mode ReadOnlyMany, so Kafka cannot write to it; use ReadWriteOnce".to_owned())
 }
 
 /// `is_shared` is whether several pods would use the same directory if they had the same volume.
 fn volume_problem(volume: &Value, is_shared: bool) -> Option<String> {
     let (kind, source) = volume.as_object()?.iter().find(|(_, source)| source.is_object())?;
-    let want = "want volumeClaimTemplates";
+    let want = "use volumeClaimTemplates";
     match kind.as_str() {
         kind if READ_ONLY_SOURCES.contains(&kind) || is_read_only(source) => {
             Some(format!("is a read-only {kind} volume, so Kafka cannot write to it"))
@@ -190,9 +193,9 @@ fn volume_problem(volume: &Value, is_shared: bool) -> Option<String> {
             "is a hostPath: a pod that moves to another machine loses its data, and fsGroup does not make it \
              writable; {want}"
         )),
-        "persistentVolumeClaim" | "nfs" if is_shared => {
-            Some(format!("is one {kind} that is shared by all pods, but each node needs its own directory; {want}"))
-        }
+        "persistentVolumeClaim" | "nfs" if is_shared => Some(format!(
+            "is a single {kind} that is shared by all pods, but each node needs its own directory; {want}"
+        )),
         _ => None,
     }
 }

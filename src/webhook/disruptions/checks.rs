@@ -68,7 +68,7 @@ enum CheckFailure {
     Api(#[from] ApiError),
     #[error("too many pods are being checked")]
     Busy,
-    #[error("the API server does not respond in time")]
+    #[error("the API server did not respond in time")]
     TimedOut,
     #[error("{0}")]
     Unreadable(String),

@@ -143,7 +143,7 @@ impl DisruptionTarget<'_> {
             "set spec.updateStrategy.rollingUpdate.partition of the StatefulSet to 0, and "
         };
         Some(format!(
-            ". Pod {name} is not ready, and the update reaches it only after this pod. If the new template repairs \
+            ". Pod {name} is not ready, and the update reaches it only after this pod. If the new template fixes \
              {name}, {preparation}delete it first: kubectl delete pod {name} -n {}",
             self.disruption.namespace
         ))
@@ -162,11 +162,11 @@ impl DisruptionTarget<'_> {
     }
 
     pub(crate) fn not_replaceable(&self, cause: &str) -> InjectionRefusal {
-        let next_step = "Repair that first: docs/reference/rules.md#pods-that-could-not-start-again";
+        let next_step = "Fix that first: docs/reference/rules.md#pods-that-could-not-start-again";
         refusal_with(
             self.disruption,
             Reason::DisruptionUnsafe,
-            &format!("it could not start again: {cause}"),
+            &format!("it would fail to restart: {cause}"),
             next_step,
         )
     }
@@ -231,7 +231,7 @@ impl SiblingCheck<'_> {
         }
         if !is_machine_ready {
             return self
-                .refuse(&format!("pod {name} still runs on a machine that is not ready, and may end at any time"));
+                .refuse(&format!("pod {name} still runs on a machine that is not ready, and may stop at any time"));
         }
         Ok(())
     }
@@ -243,7 +243,7 @@ impl SiblingCheck<'_> {
         for stop in stops.iter().filter(|stop| stop.namespace == own.namespace && stop.cluster == own.cluster) {
             if stop.pod == own.pod && stop.is_stuck() {
                 return self.refuse(
-                    "it was admitted and has not stopped, so other pods go first; see its PodDisruptionBudget",
+                    "its stop was admitted but has not happened, so other pods go first; check its PodDisruptionBudget",
                 );
             }
             if self.depends_on(&stop.pod) && stop.may_be_stopping(self.now) {
@@ -302,13 +302,13 @@ pub(crate) fn unfinished_check(disruption: &Disruption, cause: &str) -> Injectio
 
 /// A refusal whose cause ends by itself.
 pub(crate) fn delay(disruption: &Disruption, reason: Reason, cause: &str) -> InjectionRefusal {
-    refusal_with(disruption, reason, cause, "This passes by itself; try again")
+    refusal_with(disruption, reason, cause, "This is temporary; try again")
 }
 
 /// A drain meets this at nearly every pod, and to force the stop then ends writes.
 fn refusal_during_restart(disruption: &Disruption, cause: &str, sibling: &str) -> InjectionRefusal {
     let next_step = format!(
-        "Wait for pod {sibling}, which is stopping or new. If this lasts, see docs/how-to/restart-nodes.md#the-drain"
+        "Wait for pod {sibling}, which is stopping or new. If this persists, see docs/how-to/restart-nodes.md#the-drain"
     );
     refusal_with(disruption, Reason::DisruptionUnsafe, cause, &next_step)
 }
