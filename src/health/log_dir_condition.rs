@@ -54,11 +54,12 @@ impl FreeSpaceHistory {
         let (reason, message, deadline) = match found {
             Err(error) => (Reason::LogDirUnreadable, format!("log directory {path} cannot be read: {error}"), now),
             Ok(found) if found.read_only => {
-                let message = format!("log directory {path} has a read-only file system, maybe after an error");
+                let message = format!("log directory {path} is on a read-only file system, possibly after an error");
                 (Reason::LogDirReadOnly, message, now)
             }
             Ok(LogDirSnapshot { free_inodes: Some(free), .. }) if *free < MIN_FREE_INODES => {
-                let message = format!("log directory {path} has {free} free inodes; want {MIN_FREE_INODES}");
+                let message =
+                    format!("log directory {path} has {free} free inodes, expected at least {MIN_FREE_INODES}");
                 (Reason::DiskInodesLow, message, if *free == 0 { now } else { now + FORECAST })
             }
             Ok(LogDirSnapshot { free_bytes, size_bytes, .. }) => {
@@ -68,10 +69,11 @@ impl FreeSpaceHistory {
                 if percent >= full_at.map_or(MIN_FREE_PERCENT, |_| MIN_FREE_PERCENT_WHILE_FILLING) {
                     return None;
                 }
-                let forecast =
-                    |at| format!("; at the rate of the last hours it is full at {:.0}", rfc3339(step.to_wall(at)));
+                let forecast = |at| {
+                    format!("; at the rate of the last few hours, it will be full at {:.0}", rfc3339(step.to_wall(at)))
+                };
                 let (free, forecast) = (free_bytes >> 20, full_at.map(forecast).unwrap_or_default());
-                let message = format!("log directory {path} has {free} MiB free, {percent} %{forecast}");
+                let message = format!("log directory {path} has {free} MiB free ({percent} %){forecast}");
                 // A disk that does not fill up does no harm within the forecast.
                 (Reason::LogDirNearlyFull, message, full_at.unwrap_or(now + FORECAST))
             }
@@ -156,8 +158,8 @@ mod tests {
         assert_eq!(record(&mut history, 15_032, 0), None);
         assert_eq!(record(&mut history, 14_032, HOUR - 1), None);
         let condition = record(&mut history, 14_032, HOUR).unwrap();
-        let want = "log directory /data has 14032 MiB free, 14 %; at the rate of the last hours it is full at \
-                    2027-01-15T23:00:00Z";
+        let want = "log directory /data has 14032 MiB free (14 %); at the rate of the last few hours, it will be full \
+                    at 2027-01-15T23:00:00Z";
         assert_eq!((condition.reason.as_str(), condition.message.as_str()), ("LogDirNearlyFull", want));
     }
 

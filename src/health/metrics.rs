@@ -83,7 +83,7 @@ pub fn render_metrics(
     metrics.register("kraftlet_build", "The version of this agent", Info::new(version));
     Gauge("process_start_time_seconds", "When this agent started")
         .register(&mut metrics, single(unix_seconds(snapshot.agent.started_at)));
-    Gauge("process_resident_memory_bytes", "Memory of this agent")
+    Gauge("process_resident_memory_bytes", "Resident memory of this agent")
         .register(&mut metrics, single(resident_bytes.map(|bytes| bytes as f64)));
     register_certificates(&mut metrics, &snapshot.certificates);
     register_channels(&mut metrics, &snapshot.channels);
@@ -96,7 +96,7 @@ pub fn render_metrics(
     register_node(&mut metrics, snapshot, now);
     register_vitals(&mut metrics, snapshot);
     register_consumer_lag(&mut metrics, snapshot, now);
-    let help = "Time to compute the response of a health probe, without the network";
+    let help = "Time to compute the response of a health probe, excluding network time";
     metrics.register_with_unit("kraftlet_probe_duration", help, Unit::Seconds, durations);
     register_conditions(&mut metrics, &snapshot.conditions);
     let mut written = String::new();
@@ -109,9 +109,9 @@ fn register_certificates(metrics: &mut Registry, certificates: &[CertificateSnap
     let by_name = |value: fn(&CertificateSnapshot) -> Option<f64>| {
         certificates.iter().filter_map(move |one| Some((vec![("certificate", one.name.to_string())], value(one)?)))
     };
-    Gauge("kraftlet_installed_leaf_not_before_timestamp_seconds", "When the leaf in the keystore becomes valid")
+    Gauge("kraftlet_installed_leaf_not_before_timestamp_seconds", "When the certificate in the keystore becomes valid")
         .register(metrics, by_name(|one| Some(unix_seconds(one.installed.as_ref()?.not_before))));
-    Gauge("kraftlet_installed_leaf_not_after_timestamp_seconds", "When the leaf in the keystore expires")
+    Gauge("kraftlet_installed_leaf_not_after_timestamp_seconds", "When the certificate in the keystore expires")
         .register(metrics, by_name(|one| Some(unix_seconds(one.installed.as_ref()?.not_after))));
     let state =
         |one: &CertificateSnapshot| vec![("certificate", one.name.to_string()), ("state", one.phase.to_string())];
@@ -139,11 +139,11 @@ fn register_certificates(metrics: &mut Registry, certificates: &[CertificateSnap
         .register(metrics, by_name(|one| Some(one.attempts.into())));
     Gauge("kraftlet_next_renewal_timestamp_seconds", "When the next renewal of the certificate is due")
         .register(metrics, by_name(|one| one.next_renewal_at.map(unix_seconds)));
-    Gauge("kraftlet_last_renewal_timestamp_seconds", "When the last renewal ended, successful or not")
+    Gauge("kraftlet_last_renewal_timestamp_seconds", "When the last renewal finished, successfully or not")
         .register(metrics, by_name(|one| Some(unix_seconds(one.last_renewal.as_ref()?.ended_at))));
     Gauge("kraftlet_last_renewal_duration_seconds", "Duration of the last renewal")
         .register(metrics, by_name(|one| Some(one.last_renewal.as_ref()?.duration.as_secs_f64())));
-    let help = "Time from writing the keystore until every channel presented the new leaf";
+    let help = "Time from writing the keystore until every channel presented the new certificate";
     Gauge("kraftlet_last_verify_duration_seconds", help)
         .register(metrics, by_name(|one| Some(one.last_renewal.as_ref()?.verify_duration?.as_secs_f64())));
 }
@@ -154,15 +154,15 @@ fn register_channels(metrics: &mut Registry, channels: &[ChannelSnapshot]) {
     let by_channel = |value: fn(&ChannelSnapshot) -> Option<f64>| {
         channels.iter().filter_map(move |one| Some((labels(one), value(one)?)))
     };
-    Gauge("kraftlet_leaf_not_after_timestamp_seconds", "When the leaf in use on a channel expires")
+    Gauge("kraftlet_leaf_not_after_timestamp_seconds", "When the certificate in use on a channel expires")
         .register(metrics, by_channel(|one| one.leaf?.not_after.map(unix_seconds)));
     let help = "Deadline for a restart of Kafka, for a channel that cannot reload its certificate";
     Gauge("kraftlet_restart_needed_by_timestamp_seconds", help)
         .register(metrics, by_channel(|one| one.restart_needed_by.map(unix_seconds)));
-    Gauge("kraftlet_channel_observed_timestamp_seconds", "When the leaf of a channel was last observed")
+    Gauge("kraftlet_channel_observed_timestamp_seconds", "When the certificate of a channel was last observed")
         .register(metrics, by_channel(|one| one.observed_at.map(unix_seconds)));
     let state = |one: &ChannelSnapshot| [labels(one), vec![("state", one.status.to_string())]].concat();
-    Gauge("kraftlet_channel_state", "How it is known which leaf a channel uses, as a label")
+    Gauge("kraftlet_channel_state", "How the agent determined which certificate a channel uses, as a label")
         .register(metrics, channels.iter().map(|one| (state(one), 1.0)));
 }
 
@@ -170,10 +170,10 @@ fn register_access(metrics: &mut Registry, access: &AccessSnapshot) {
     let by_listener = |value: fn(&ListenerClients) -> f64| {
         access.listeners.iter().map(move |one| (vec![("listener", one.listener.to_string())], value(one)))
     };
-    Gauge("kraftlet_client_connections", "Open TLS connections of clients, without nodes and agents")
+    Gauge("kraftlet_client_connections", "Open TLS connections of clients, excluding nodes and agents")
         .register(metrics, by_listener(|one| one.connections as f64));
-    let help = "Certificates that clients use in the last tenth of their lifetime, or for a pod without the engine \
-                in the last quarter; at most in its last 30 days";
+    let help = "Client certificates in use that are in the last tenth of their lifetime (the last quarter for a pod \
+                without the engine), and that expire within 30 days";
     Gauge("kraftlet_client_certificates_expiring", help)
         .register(metrics, by_listener(|one| one.expiring_certificates as f64));
     let mut by_labels = BTreeMap::new();
@@ -187,7 +187,7 @@ fn register_access(metrics: &mut Registry, access: &AccessSnapshot) {
     }
     let failures = Samples { kind: MetricType::Counter, by_labels };
     metrics.register("kraftlet_client_handshake_failures", "Failed TLS handshakes since Kafka was started", failures);
-    Gauge("kraftlet_revoked_certificates", "Revoked certificates in the list for Kafka, with those of CRLs")
+    Gauge("kraftlet_revoked_certificates", "Revoked certificates in the list for Kafka, including the entries of CRLs")
         .register(metrics, single(access.revoked_certificates as f64));
 }
 
@@ -197,13 +197,14 @@ fn register_quorum(metrics: &mut Registry, quorum: &QuorumEvaluation) {
         .register(metrics, single(quorum.leader_responded_at.map(unix_seconds)));
     Gauge("kraftlet_quorum_leader", "The node id of the leader in its last response")
         .register(metrics, single(quorum.leader.map(|id| f64::from(id.get()))));
-    Gauge("kraftlet_quorum_epoch", "The leader's epoch in that response")
+    Gauge("kraftlet_quorum_epoch", "The epoch in the leader's last response")
         .register(metrics, single(quorum.epoch.map(f64::from)));
     Gauge("kraftlet_quorum_epochs_per_minute", "Leader epochs that began in the last minute")
         .register(metrics, single(f64::from(quorum.epochs_per_minute)));
     Gauge("kraftlet_quorum_high_watermark", "The high watermark of the metadata log")
         .register(metrics, single(quorum.high_watermark.map(|offset| offset as f64)));
-    Gauge("kraftlet_quorum_voters", "Voters in that response").register(metrics, single(quorum.voters.len() as f64));
+    Gauge("kraftlet_quorum_voters", "Voters in the leader's last response")
+        .register(metrics, single(quorum.voters.len() as f64));
     let help = "How many more voters can fail without losing the majority; no sample if no leader responds";
     Gauge("kraftlet_quorum_spare_voters", help).register(metrics, single(quorum.spare_voters.map(f64::from)));
     let by_voter = |value: fn(&QuorumVoter) -> Option<f64>| {
@@ -219,7 +220,7 @@ fn register_vitals(metrics: &mut Registry, Snapshot { vitals, peers, .. }: &Snap
     let ratio = |percent: Option<u32>| single(percent.map(|percent| f64::from(percent) / 100.0));
     Gauge("kraftlet_jvm_timer_loss_ratio", "The share of the last 15 s in which a timer in Kafka could not run")
         .register(metrics, ratio(vitals.timer_loss_percent));
-    Gauge("kraftlet_jvm_gc_ratio", "The share of the last 15 s that Kafka has paused for garbage collection")
+    Gauge("kraftlet_jvm_gc_ratio", "The share of the last 15 s in which Kafka was paused for garbage collection")
         .register(metrics, ratio(vitals.gc_percent));
     Gauge("kraftlet_jvm_descriptors_ratio", "The share of its limit of open files that Kafka uses")
         .register(metrics, ratio(vitals.descriptors_percent));
@@ -237,11 +238,8 @@ fn register_consumer_lag(metrics: &mut Registry, snapshot: &Snapshot, now: Syste
         ConsumerLag::Read(reading) if is_fresh(reading) => Some(reading),
         ConsumerLag::Read(_) | ConsumerLag::Unknown => None,
     };
-    Gauge(
-        "kraftlet_consumer_lag_up",
-        "Whether this agent has a recent reading of its broker's consumer groups: 1 or 0",
-    )
-    .register(metrics, single(f64::from(reading.is_some())));
+    Gauge("kraftlet_consumer_lag_up", "Whether this agent has recently read its broker's consumer groups: 1 or 0")
+        .register(metrics, single(f64::from(reading.is_some())));
     let Some(reading) = reading else { return };
 
     let mut lags = Vec::new();
@@ -263,19 +261,19 @@ fn register_consumer_lag(metrics: &mut Registry, snapshot: &Snapshot, now: Syste
             }
         }
     }
-    Gauge("kafka_consumergroup_lag", "Records of a partition after the offset that a group with members has committed")
+    Gauge("kafka_consumergroup_lag", "Records in a partition after the committed offset of a group that has members")
         .register(metrics, partition_lags);
-    Gauge("kafka_consumergroup_current_offset", "The offset that a group with members has committed in a partition")
+    Gauge("kafka_consumergroup_current_offset", "The committed offset in a partition, for a group that has members")
         .register(metrics, offsets);
-    Gauge("kafka_consumergroup_lag_sum", "Records of a topic after the offsets that a group has committed")
+    Gauge("kafka_consumergroup_lag_sum", "Records in a topic after the committed offsets of a group")
         .register(metrics, lags);
     Gauge("kafka_consumergroup_members", "The members of a consumer group").register(metrics, members);
     Gauge(
         "kraftlet_consumer_groups_omitted",
-        "Groups whose sum or members are left out to keep the limits of a scrape",
+        "Groups whose total lag or member count is omitted to stay within the limits of a scrape",
     )
     .register(metrics, single(reading.omitted_groups as f64));
-    Gauge("kraftlet_consumer_groups_unreadable", "Groups with a series that is left out because its value is unknown")
+    Gauge("kraftlet_consumer_groups_unreadable", "Groups with a series that is omitted because its value is unknown")
         .register(metrics, single(reading.unreadable_groups as f64));
     Gauge("kraftlet_consumer_lag_read_duration_seconds", "Duration of the last reading of the consumer groups")
         .register(metrics, single(reading.duration.as_secs_f64()));
@@ -291,8 +289,11 @@ fn register_node(metrics: &mut Registry, snapshot: &Snapshot, now: SystemTime) {
     let help = "Records between the last one that this broker has applied and the high watermark";
     Gauge("kraftlet_broker_metadata_lag_records", help)
         .register(metrics, single(broker.and_then(|broker| Some(broker.metadata_lag? as f64))));
-    Gauge("kraftlet_cluster_nodes", "The nodes that the cluster should have, by the settings of this node")
-        .register(metrics, single(snapshot.cluster_nodes.map(|count| count as f64)));
+    Gauge(
+        "kraftlet_cluster_nodes",
+        "The number of nodes that the cluster should have, according to the settings of this node",
+    )
+    .register(metrics, single(snapshot.cluster_nodes.map(|count| count as f64)));
     Gauge("kraftlet_ready", "Whether this node is ready: 1 or 0")
         .register(metrics, single(f64::from(probe::readyz(snapshot, now).passes())));
     Gauge("kraftlet_safe_to_stop", "Whether this node can be stopped safely now: 1 or 0")
@@ -302,9 +303,10 @@ fn register_node(metrics: &mut Registry, snapshot: &Snapshot, now: SystemTime) {
     let by_log_dir = |value: fn(&LogDirSnapshot) -> u64| {
         snapshot.log_dirs.iter().map(move |one| (vec![("log_dir", one.path.to_string())], value(one) as f64))
     };
-    Gauge("kraftlet_log_dir_free_bytes", "What Kafka can still write to the disk of a log directory")
+    Gauge("kraftlet_log_dir_free_bytes", "Bytes that Kafka can still write to the disk of a log directory")
         .register(metrics, by_log_dir(|one| one.free_bytes));
-    Gauge("kraftlet_log_dir_size_bytes", "The size of that disk").register(metrics, by_log_dir(|one| one.size_bytes));
+    Gauge("kraftlet_log_dir_size_bytes", "The size of the disk of a log directory")
+        .register(metrics, by_log_dir(|one| one.size_bytes));
 }
 
 fn register_conditions(metrics: &mut Registry, conditions: &[HealthCondition]) {
@@ -317,7 +319,7 @@ fn register_conditions(metrics: &mut Registry, conditions: &[HealthCondition]) {
         *count.entry(labels).or_default() += 1.0;
     }
     Gauge("kraftlet_conditions", "Current conditions by reason").register(metrics, count);
-    Gauge("kraftlet_condition_deadline_timestamp_seconds", "When a condition affects the service")
+    Gauge("kraftlet_condition_deadline_timestamp_seconds", "When a condition starts to affect the service")
         .register(metrics, earliest);
 }
 

@@ -109,7 +109,7 @@ impl Snapshot {
         let installed =
             self.certificates.iter().filter(|one| is_expired(one.installed.as_ref().map(|leaf| leaf.not_after)));
         let mut causes: Vec<String> = conditions.iter().map(|one| one.reason.to_string()).collect();
-        causes.extend(channels.map(|one| format!("{} uses an expired leaf", one.name)));
+        causes.extend(channels.map(|one| format!("{} uses an expired certificate", one.name)));
         causes.extend(installed.map(|one| format!("certificate {} has expired", one.name)));
         let ready = probe::readyz(self, now);
         if !causes.is_empty() {
@@ -121,7 +121,7 @@ impl Snapshot {
         } else if let Some(condition) = unobservable.first() {
             (NodeHealth::Unknown, vec![format!("{}: {}", condition.reason, condition.message)])
         } else if self.awaits_pods() {
-            (NodeHealth::Unhealthy, vec!["the quorum has no leader, and awaits other pods".to_owned()])
+            (NodeHealth::Unhealthy, vec!["the quorum has no leader, and is waiting for other pods".to_owned()])
         } else if self
             .quorum
             .as_ref()

@@ -76,8 +76,8 @@ fn renewal_event(before: Option<&Snapshot>, now: &Snapshot, certificate: &Certif
     };
     // The expiry date comes first, because a long message is truncated at its end.
     let leaf = match &certificate.installed {
-        Some(leaf) => format!("leaf {}, valid until {}", leaf.fingerprint.short(), rfc3339(leaf.not_after)),
-        None => "no leaf is installed".to_owned(),
+        Some(leaf) => format!("fingerprint {}, valid until {}", leaf.fingerprint.short(), rfc3339(leaf.not_after)),
+        None => "not installed".to_owned(),
     };
     Some(PodEvent {
         event_type,
@@ -97,7 +97,7 @@ fn restart_event(before: Option<&Snapshot>, now: &Snapshot) -> Option<PodEvent> 
     });
     let (deadlines, names): (Vec<SystemTime>, Vec<&str>) = new.unzip();
     let (by, names) = (rfc3339(deadlines.into_iter().min()?), names.join(", "));
-    let message = format!("Kafka must be restarted before {by}; only a restart renews the leaf of: {names}");
+    let message = format!("Kafka must be restarted before {by}; only a restart renews the certificate of: {names}");
     Some(warning(Reason::RestartNeeded.into(), message))
 }
 
@@ -174,14 +174,14 @@ mod tests {
     const RESTART: (EventType, &str, &str) = (
         EventType::Warning,
         "RestartNeeded",
-        "Kafka must be restarted before 2027-01-15T08:01:50Z; only a restart renews the leaf of: raft client",
+        "Kafka must be restarted before 2027-01-15T08:01:50Z; only a restart renews the certificate of: raft client",
     );
 
     #[test]
     fn new_agent_reports_only_warnings() {
         check(None, unchanged, &[RESTART]);
         check(None, |now| now.channels.clear(), &[]);
-        let unreachable = "certificate node (no leaf is installed): connection refused";
+        let unreachable = "certificate node (not installed): connection refused";
         check(
             None,
             |now| {
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn renewal_event_names_the_installed_leaf() {
-        let leaf = "certificate node (leaf 9f91161f, valid until 2027-01-15T08:02:00Z)";
+        let leaf = "certificate node (fingerprint 9f91161f, valid until 2027-01-15T08:02:00Z)";
         let event = |kind, reason, message: &str| (kind, reason, format!("{leaf}: {message}"));
         for (reason, want) in [
             ("LeafRenewed", Some(EventType::Normal)),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn slow_start_of_kafka_causes_a_warning() {
-        let message = "certificate node (leaf 9f91161f, valid until 2027-01-15T08:02:00Z): connection refused";
+        let message = "certificate node (fingerprint 9f91161f, valid until 2027-01-15T08:02:00Z): connection refused";
         for (seconds, want) in [(0, None), (44, None), (45, Some((EventType::Warning, "ListenerUnreachable", message)))]
         {
             let fails = |now: &mut Snapshot| {
@@ -233,7 +233,7 @@ mod tests {
         let none = |before: &mut Snapshot| before.channels[1].restart_needed_by = None;
         check(Some(none), |now| now.channels[1].restart_needed_by = Some(at(110)), &[RESTART]);
         check(Some(none), |now| now.channels[1].restart_needed_by = Some(at(60)), &[]);
-        let both = "Kafka must be restarted before 2027-01-15T08:01:50Z; only a restart renews the leaf of: \
+        let both = "Kafka must be restarted before 2027-01-15T08:01:50Z; only a restart renews the certificate of: \
                     raft client, replica fetcher";
         let two = |now: &mut Snapshot| {
             now.channels[1].restart_needed_by = Some(at(110));

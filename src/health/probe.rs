@@ -269,7 +269,7 @@ pub fn other_safe_to_remove(snapshot: &Snapshot, node_id: NodeId, now: SteadyTim
             }
         }
         Some(_) | None => {
-            ProbeCheck::unknown("members", Reason::StopCheckMissing, "the members were not observed recently")
+            ProbeCheck::unknown("members", Reason::StopCheckMissing, "the cluster's members were not observed recently")
         }
     };
     ProbeResult { probe: "safe-to-remove", checks: vec![check] }
@@ -298,7 +298,7 @@ fn excessive_age(observed_at: SystemTime, now: SystemTime) -> Option<String> {
         Err(error) => (error.duration(), "in the future"),
     };
     let most = MAX_OBSERVATION_AGE.as_secs();
-    (distance > MAX_OBSERVATION_AGE).then(|| format!("{} s {direction}; want at most {most} s", distance.as_secs()))
+    (distance > MAX_OBSERVATION_AGE).then(|| format!("{} s {direction}, expected at most {most} s", distance.as_secs()))
 }
 
 /// A broker opens its listeners only when it is unfenced (`BrokerServer`), so they do not count while the node awaits
@@ -338,8 +338,10 @@ fn listeners(snapshot: &Snapshot, is_one_enough: bool, now: SystemTime) -> Probe
     let passes = failures.is_empty() || (is_one_enough && (is_one_working || controller_has_no_tls));
     match of_kind(ChannelKind::Unknown).find(|one| listener_failure(one, now).is_some()) {
         Some(unknown) if passes => {
-            let message =
-                format_args!("{} has a kind that this release does not have; it may be a listener", unknown.name);
+            let message = format_args!(
+                "{} is of a kind that this release does not recognize; it may be a listener",
+                unknown.name
+            );
             ProbeCheck::unknown("listeners", Reason::ListenersNotObserved, message)
         }
         _ => ProbeCheck::new("listeners", passes, failures.join("; ")),
@@ -351,10 +353,11 @@ fn listener_failure(channel: &ChannelSnapshot, now: SystemTime) -> Option<String
     let name = &channel.name;
     let Some(leaf) = channel.leaf.filter(|_| channel.status == LeafStatus::Served) else {
         return Some(
-            Reason::ListenerNotVerified.with_message(format_args!("{name} has presented no leaf since Kafka started")),
+            Reason::ListenerNotVerified
+                .with_message(format_args!("{name} has presented no certificate since Kafka started")),
         );
     };
-    let presents = format!("{name} presents leaf {}", leaf.fingerprint.short());
+    let presents = format!("{name} presents certificate {}", leaf.fingerprint.short());
     match leaf.not_after {
         None => Some(Reason::LeafExpiryUnknown.with_message(format_args!("{presents}, whose expiry date is unknown"))),
         Some(end) => (end <= now).then(|| {
@@ -528,7 +531,8 @@ mod tests {
         };
         let served = node(ProcessRoles::Combined, Some(QuorumState::Healthy), HEALTHY);
         check(&served, 119, "");
-        let expired = "LeafExpired: listener CLIENT presents leaf 9f91161f, which expired at 2027-01-15T08:02:00Z";
+        let expired =
+            "LeafExpired: listener CLIENT presents certificate 9f91161f, which expired at 2027-01-15T08:02:00Z";
         check(&served, 120, expired);
 
         let mut two = served.clone();
@@ -536,7 +540,7 @@ mod tests {
         controller.name = BoundedText::new("listener CONTROLLER");
         two.channels.insert(1, controller);
         two.channels[0].status = LeafStatus::Unknown;
-        let unseen = "ListenerNotVerified: listener CLIENT has presented no leaf since Kafka started";
+        let unseen = "ListenerNotVerified: listener CLIENT has presented no certificate since Kafka started";
         check(&two, 60, unseen);
         // A broker opens its listeners only when it is unfenced, which requires a quorum.
         two.quorum.as_mut().unwrap().awaits_pods = true;
@@ -545,7 +549,9 @@ mod tests {
         check(
             &two,
             60,
-            &format!("{unseen}; ListenerNotVerified: listener CONTROLLER has presented no leaf since Kafka started"),
+            &format!(
+                "{unseen}; ListenerNotVerified: listener CONTROLLER has presented no certificate since Kafka started"
+            ),
         );
         // The controllers use no TLS, so their listener is not checked.
         two.channels.retain(|one| one.kind == ChannelKind::Listener);
@@ -562,7 +568,11 @@ mod tests {
         check(&just_started, 60, "");
         let mut undated = served;
         undated.channels[0].leaf.as_mut().unwrap().not_after = None;
-        check(&undated, 60, "LeafExpiryUnknown: listener CLIENT presents leaf 9f91161f, whose expiry date is unknown");
+        check(
+            &undated,
+            60,
+            "LeafExpiryUnknown: listener CLIENT presents certificate 9f91161f, whose expiry date is unknown",
+        );
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub fn public_snapshot(snapshot: &Snapshot) -> Snapshot {
     // The cause quotes the settings. The verdict of a newer webhook depends on whether it is an unknown key.
     for refusal in public.conditions.iter_mut().filter(|condition| condition.reason == Reason::SettingsRefused) {
         let cause = if names_unknown_key(refusal.message.as_str()) { UNKNOWN_KEY } else { "they are refused" };
-        let message = format!("this pod cannot start again with its present settings: {cause}; {SEE_PLUGIN}");
+        let message = format!("this pod cannot start again with its current settings: {cause}; {SEE_PLUGIN}");
         refusal.message = BoundedText::new(message);
     }
     public

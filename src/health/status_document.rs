@@ -92,7 +92,7 @@ pub fn parse_log_ends(bytes: &[u8]) -> Result<LogEnds, DocumentError> {
 pub(crate) fn from_json_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DocumentError> {
     let size = bytes.len();
     if size > MAX_BYTES {
-        return Err(DocumentError(format!("the status document has {size} bytes; want at most {MAX_BYTES}")));
+        return Err(DocumentError(format!("the status document has {size} bytes, expected at most {MAX_BYTES}")));
     }
     serde_json::from_slice(bytes).map_err(|error| {
         let error = BoundedText::new(error);
@@ -174,12 +174,12 @@ mod tests {
         check(
             "9f91161f43433e49a6de6db680d79f60159f2e4ac9172621a12846428158440b",
             "5f3a",
-            Err("a fingerprint has 64 hex digits in lower case"),
+            Err("expected a fingerprint of 64 lower-case hex digits"),
         );
         check(
             "\"TrustAnchorsCurrent\"",
             "\"not settled\"",
-            Err("\"not settled\" is not a valid name; want UpperCamelCase"),
+            Err("\"not settled\" is not a valid name, expected UpperCamelCase"),
         );
         check("\"durationMs\": 1234", "\"durationMs\": -1", Err("invalid value: integer `-1`"));
         check("\"restartPending\": true", "\"restartPending\": 7", Err("invalid type: integer `7`"));

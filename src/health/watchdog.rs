@@ -38,7 +38,7 @@ impl Watchdog {
             let silent = now.saturating_duration_since(*lock(&one.last_heartbeat));
             let (seconds, most) = (silent.as_secs(), one.max_interval.as_secs());
             let stuck =
-                Reason::LoopStuck.with_message(format_args!("no heartbeat for {seconds} s; want at most {most} s"));
+                Reason::LoopStuck.with_message(format_args!("no heartbeat for {seconds} s, expected at most {most} s"));
             ProbeCheck::new(one.name, silent <= one.max_interval, stuck)
         };
         let checks = lock(&self.0).iter().filter_map(Weak::upgrade).map(check).collect();
@@ -66,7 +66,7 @@ mod tests {
         let renewal = watchdog.clone().watch_loop("renewal", Duration::from_secs(60), after(2));
         let both = "[+]observer ok\n[+]renewal ok\nlivez check passed\n";
         assert_eq!(watchdog.livez(after(11)).verbose(), both);
-        let stuck = "observer: LoopStuck: no heartbeat for 11 s; want at most 10 s\n";
+        let stuck = "observer: LoopStuck: no heartbeat for 11 s, expected at most 10 s\n";
         assert_eq!(watchdog.livez(after(12)).brief(), stuck);
         observer.record(after(12));
         assert!(watchdog.livez(after(22)).passes() && !watchdog.livez(after(23)).passes());

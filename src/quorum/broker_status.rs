@@ -141,7 +141,8 @@ impl BrokerStatusEvaluator {
                 (BrokerStatus::Stale, now, format!("{found}; {message}"))
             }
             (BrokerEvidence::Nothing, Some(_)) if may_be_cut_off(history, config) => {
-                let message = "it may be cut off and fenced: it reaches too few controllers, and no broker confirms it";
+                let message =
+                    "it may be cut off and fenced: it reaches too few controllers, and no broker confirms its status";
                 (BrokerStatus::Unknown, now, message.to_owned())
             }
             // Only a leader fences brokers. Without one, or with a new one whose session timeout has not passed yet,
@@ -183,7 +184,7 @@ impl BrokerStatusEvaluator {
                 _ => format!("{listed}, and {contact}"),
             }),
             BrokerEvidence::Nothing if unfenced > fenced => {
-                BrokerEvidence::Serving(format!("{listed}; no leader reports on it"))
+                BrokerEvidence::Serving(format!("{listed}; no leader reports its status"))
             }
             BrokerEvidence::Nothing => BrokerEvidence::Nothing,
         }

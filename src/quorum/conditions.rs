@@ -75,7 +75,8 @@ fn clock_set_back(evaluator: &QuorumEvaluator) -> Option<HealthCondition<SteadyT
         return None;
     }
     let message = format!(
-        "the clock of this node was set back while it leads the quorum, and is still {} s behind its former time",
+        "the clock of this node was set back while the node was leading the quorum, and is still {} s behind its \
+         previous time",
         behind.as_secs()
     );
     let since = evaluator.history.timeline.observed_at?;
@@ -162,7 +163,7 @@ fn partition_conditions(evaluator: &QuorumEvaluator) -> Vec<HealthCondition<Stea
     let is_current = |isr: &&BrokerPartitions| age(isr.observed_at).unwrap_or_default() <= MAX_PARTITIONS_AGE;
     let Some(isr) = evaluator.partitions.as_ref().filter(is_current) else { return Vec::new() };
     let below = evaluator.under_min_isr_since.map(|since| {
-        let message = format!("{}: fewer replicas in sync than min.insync.replicas", isr.under_min_isr);
+        let message = format!("{}: fewer replicas are in sync than min.insync.replicas", isr.under_min_isr);
         condition_with_remedy(Reason::PartitionsUnderMinIsr, message, since, Duration::ZERO, PODS)
     });
     let sole = evaluator.sole_in_sync_since.map(|since| {
@@ -181,8 +182,10 @@ fn metadata_lost(evaluator: &QuorumEvaluator) -> Option<HealthCondition<SteadyTi
 fn two_leaders(evaluator: &QuorumEvaluator) -> Option<HealthCondition<SteadyTime>> {
     let history = &evaluator.history;
     let (rival, report) = (history.rival_leader?, history.current_report()?);
-    let message =
-        format!("nodes {} and {rival} both lead in epoch {}: there are two quorums", report.leader, report.epoch);
+    let message = format!(
+        "nodes {} and {rival} are both leaders in epoch {}: there are two quorums",
+        report.leader, report.epoch
+    );
     Some(condition_with_remedy(Reason::LeaderDuplicate, message, history.timeline.observed_at?, Duration::ZERO, DOCTOR))
 }
 
@@ -398,7 +401,7 @@ mod tests {
         assert_eq!(reasons, want);
         assert_eq!(
             reported[1].message.as_str(),
-            "1 partition (orders-7): fewer replicas in sync than min.insync.replicas"
+            "1 partition (orders-7): fewer replicas are in sync than min.insync.replicas"
         );
         let since: Vec<_> = reported_at(3, &[101]).iter().map(|one| one.since).collect();
         assert_eq!(since, [at(1), at(2), at(2)]);

@@ -50,17 +50,17 @@ impl ControllerReachability {
         let not_queried = voters.saturating_sub(self.total());
         let unreachable = self.count(ListenerState::Unknown) + not_queried;
         if responding >= majority {
-            (QuorumState::Leaderless, "no leader responds, although enough controllers do to elect one")
+            (QuorumState::Leaderless, "no leader responds, although enough controllers respond to elect one")
         } else if not_queried > 0 && responding + rejecting + unreachable >= majority {
-            (QuorumState::Unknown, "no leader responds; the controllers that this agent cannot query may have one")
+            (QuorumState::Unknown, "no leader responds; the controllers that this agent cannot query may have a leader")
         } else if unreachable >= majority {
             let message =
                 "no leader responds; the unreachable controllers are down, or this node is isolated from them";
             (QuorumState::Unknown, message)
         } else if rejecting > 0 && responding + rejecting + unreachable >= majority {
-            (QuorumState::Unknown, "no leader responds; the controllers that reject this agent may have one")
+            (QuorumState::Unknown, "no leader responds; the controllers that reject this agent may have a leader")
         } else {
-            (QuorumState::MajorityLost, "no leader responds, and too few controllers run to elect one")
+            (QuorumState::MajorityLost, "no leader responds, and too few controllers are running to elect one")
         }
     }
 
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn reachability_decides_whether_majority_is_lost() {
-        let leaderless = (QuorumState::Leaderless, "although enough controllers do");
-        let majority_lost = (QuorumState::MajorityLost, "too few controllers run");
+        let leaderless = (QuorumState::Leaderless, "although enough controllers respond");
+        let majority_lost = (QuorumState::MajorityLost, "too few controllers are running");
         let isolated = (QuorumState::Unknown, "this node is isolated");
         let rejected = (QuorumState::Unknown, "controllers that reject this agent");
         // The letters are those of `observed_controllers`.

@@ -56,7 +56,7 @@ impl ControllerStatusEvaluator {
         let since = history.leaderless_since.unwrap_or(history.timeline.now);
         self.bad_since = None;
         if let Some(held) = self.held.as_ref().filter(|_| history.timeline.age(since) < config.election_grace()) {
-            return (held.value, held.since, "no leader responds now; the last one reported this status".to_owned());
+            return (held.value, held.since, "no leader responds now; the last leader reported this status".to_owned());
         }
         (ControllerStatus::Unknown, since, "no leader responds, and only a leader reports this status".to_owned())
     }

@@ -128,7 +128,7 @@ impl QuorumEvaluator {
     pub fn broker_obstacle(&self) -> Option<String> {
         let access = self.access.as_ref()?;
         let is_lasting = |since| self.history.timeline.age(since) >= self.config.election_grace();
-        let rejection = "the inter-broker listener rejects the certificate or the login of this agent";
+        let rejection = "the inter-broker listener rejects the certificate or the SASL credentials of this agent";
         let rejection = self.broker_rejects_since.is_some_and(is_lasting).then_some(rejection);
         let cause = access.broker.as_deref().or(rejection)?;
         Some(format!("the partitions cannot be observed: {cause}"))

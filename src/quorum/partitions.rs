@@ -159,9 +159,10 @@ impl BrokerPartitions {
     pub fn blockers(&self) -> Vec<StopFinding> {
         let broker = self.broker;
         let sole =
-            format!("only the replica on broker {broker} is in sync; without it clients can neither read nor write");
-        let under = format!("fewer replicas in sync than min.insync.replicas, one of them on broker {broker}");
-        let would_fall = format!("without broker {broker} fewer replicas in sync than min.insync.replicas");
+            format!("only the replica on broker {broker} is in sync; without it, clients can neither read nor write");
+        let under =
+            format!("fewer replicas are in sync than min.insync.replicas, and one of them is on broker {broker}");
+        let would_fall = format!("without broker {broker}, fewer replicas would be in sync than min.insync.replicas");
         let findings = [
             self.sole_in_sync.finding(Reason::OtherReplicasNotInSync, &sole),
             self.recoverable_under_min_isr.finding(Reason::PartitionsUnderMinIsr, &under),
@@ -173,7 +174,7 @@ impl BrokerPartitions {
 
     /// Why a broker that is catching up must not stop. Its replicas may be in sync, and needed, before the next observation.
     pub(crate) fn catch_up_blocker(&self) -> Option<StopFinding> {
-        let effect = format!("too few replicas in sync until the one on broker {} has caught up", self.broker);
+        let effect = format!("too few replicas are in sync until the replica on broker {} has caught up", self.broker);
         self.awaiting_this_replica.finding(Reason::PartitionsUnderMinIsr, &effect)
     }
 
@@ -186,7 +187,7 @@ impl BrokerPartitions {
                 return None;
             }
             let cause = describe_unavailable(&unavailable)?;
-            let effect = format!("without broker {} too few replicas remain, because {cause}", self.broker);
+            let effect = format!("without broker {}, too few replicas remain, because {cause}", self.broker);
             by_broker.get(unavailable.keys().next()?)?.finding(Reason::PartitionsAtMinIsr, &effect)
         })
     }
@@ -194,10 +195,14 @@ impl BrokerPartitions {
     /// Effects of a stop of this broker that waiting does not avoid.
     pub fn notes(&self) -> Vec<StopFinding> {
         let broker = self.broker;
-        let single = format!("the only replica is on broker {broker}: unavailable until that broker is back");
-        let tight =
-            format!("no more replicas than min.insync.replicas: no writes with acks=all until broker {broker} is back");
-        let out_of_sync = format!("the replica on broker {broker} is not in sync, so its stop has no effect");
+        let single =
+            format!("the only replica is on broker {broker}, so the data is unavailable until that broker is back");
+        let tight = format!(
+            "there are no more replicas than min.insync.replicas, so writes with acks=all fail until broker {broker} \
+             is back"
+        );
+        let out_of_sync =
+            format!("the replica on broker {broker} is not in sync, so stopping the broker has no effect");
         let findings = [
             self.single_replica.finding(Reason::PartitionsNotReplicated, &single),
             self.no_spare_replica.finding(Reason::ReplicationFactorTooLow, &tight),
@@ -311,7 +316,8 @@ mod tests {
         }
         assert_eq!(
             isr.blockers()[0].message,
-            "5 partitions (orders-0, orders-1, orders-2, …): without broker 1 fewer replicas in sync than min.insync.replicas"
+            "5 partitions (orders-0, orders-1, orders-2, …): without broker 1, fewer replicas would be in sync than \
+             min.insync.replicas"
         );
         assert_eq!((isr.count, isr.under_min_isr.count, isr.sole_in_sync.count), (5, 0, 0));
     }

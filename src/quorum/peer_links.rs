@@ -129,7 +129,7 @@ impl PeerLinks {
 /// A message such as `node 2 does not count: cannot connect to kafka-2:9093`. It names the first node only.
 pub(crate) fn describe_unavailable(unavailable: &UnavailablePeers) -> Option<String> {
     let (node_id, cause) = unavailable.first_key_value()?;
-    Some(format!("node {node_id} does not count: {cause}"))
+    Some(format!("node {node_id} does not count as available: {cause}"))
 }
 
 #[cfg(test)]

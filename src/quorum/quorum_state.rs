@@ -75,7 +75,7 @@ fn state_without_leader(
 ) -> NewState {
     let voters = history.voter_count(config);
     let (all, majority) = (format_voter_count(voters), majority(voters));
-    let counts = format!("of {all} {}, and {majority} are needed", history.reachability.message());
+    let counts = format!("of {all}, {}, and {majority} are needed", history.reachability.message());
     let last_leader = match &history.last_report {
         Some(last) => format!("; the last leader was node {}, in epoch {}", last.leader, last.epoch),
         None if config.formed => String::new(),
@@ -84,7 +84,7 @@ fn state_without_leader(
     let report = history.current_report();
     if history.timeline.age(since) < config.election_grace() {
         let found = match report {
-            Some(report) => format!("{}, but too few voters follow at the moment", describe_leader(report)),
+            Some(report) => format!("{}, but too few voters are following it at the moment", describe_leader(report)),
             None => format!("no leader responds at the moment{last_leader}"),
         };
         let grace = format_seconds(config.election_grace());
@@ -107,7 +107,7 @@ fn state_with_leader(history: &QuorumHistory, config: &NodeConfig, last_state: Q
     let churn = &history.leader_churn;
     if let Some(since) = churn.unstable_since {
         let (leaders, epochs) = (churn.new_leaders(), churn.new_epochs());
-        let message = format!("{leader}; the last minute had {leaders} new leaders and {epochs} new epochs");
+        let message = format!("{leader}; there were {leaders} new leaders and {epochs} new epochs in the last minute");
         return Some((QuorumState::Unstable, since, message));
     }
     let lagging = describe_lagging_voters(&report.voters);

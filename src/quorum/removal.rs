@@ -30,7 +30,9 @@ fn settings(evaluator: &QuorumEvaluator) -> Option<StopFinding> {
     let is_listed = brokers.contains(node_id) || (is_dynamic && controllers.contains(node_id));
     let message = || match is_optional {
         true => format!("the drain of broker {node_id} has not begun"),
-        false => format!("the settings in the pod list node {node_id}; a change needs up to two minutes to arrive"),
+        false => {
+            format!("the settings in the pod list node {node_id}; a change takes up to two minutes to reach the pod")
+        }
     };
     is_listed.then(|| StopFinding::new(Reason::NodeInSettings, message()))
 }
@@ -90,7 +92,7 @@ mod tests {
 
     #[test]
     fn settings_and_vote_in_a_dynamic_quorum_block() {
-        let listed = "the settings in the pod list node 3; a change needs up to two minutes to arrive";
+        let listed = "the settings in the pod list node 3; a change takes up to two minutes to reach the pod";
         for (id, is_dynamic, want) in [
             (3, true, vec![listed, "controller 3 is a voter"]),
             (4, true, vec!["controller 4 is a voter"]),

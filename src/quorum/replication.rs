@@ -132,12 +132,13 @@ impl ReplicationHistory {
             self.latest.throttle_rates.iter().filter_map(|rate| rate.split_once('=')?.1.parse().ok()).min()?;
         let traffic = match self.throttled_traffic {
             Some(traffic) if traffic < rate => return None,
-            Some(traffic) => format!("get {traffic}"),
-            None => "may get more".to_owned(),
+            Some(traffic) => format!("receive {traffic} bytes/s"),
+            None => "may receive more".to_owned(),
         };
 
-        let effect =
-            format!("permits {rate} bytes/s, and its topics {traffic}, so a change of leaders could end their writes");
+        let effect = format!(
+            "permits {rate} bytes/s, and its topics {traffic}, so a change of leaders could stop writes to them"
+        );
         let message = if age(unused_since, now) < GRACE_TIME {
             format!("a throttle {effect}; a reassignment may still need it")
         } else {
@@ -197,8 +198,8 @@ impl ReplicationHistory {
         }
         let copied_kib = incoming.bytes.saturating_sub(before.bytes) / 1024;
         let mut message = format!(
-            "{sample}: the reassignment to broker {broker} has copied only {copied_kib} KiB in {} s, and can hold back \
-             the stops of other brokers",
+            "{sample}: the reassignment to broker {broker} has copied only {copied_kib} KiB in {} s, and can prevent \
+             other brokers from stopping",
             lasted.as_secs()
         );
         if !self.latest.throttle_rates.is_empty() {
@@ -226,7 +227,7 @@ impl ReplicationHistory {
             parts.push(format!("replicas are throttled in {topics}"));
         }
         let message = format!(
-            "no reassignment runs, but {}; a throttled replica that is out of sync may never catch up",
+            "no reassignment is running, but {}; a throttled replica that is out of sync may never catch up",
             parts.join(", and ")
         );
         let is_harmful = lagging.iter().any(|((topic, _), _)| throttled_topics.contains(topic));
@@ -241,7 +242,8 @@ fn out_of_sync(broker: NodeId, lagging: &[(&(String, i32), SteadyTime)]) -> Opti
     for ((topic, index), _) in lagging {
         sample.add(topic, *index);
     }
-    let message = format!("{sample}: the replica on broker {broker} stays out of sync, although that broker runs");
+    let message =
+        format!("{sample}: the replica on broker {broker} stays out of sync, although that broker is running");
     Some(condition_with_remedy(Reason::ReplicasOutOfSync, message, since, REPAIR_TIME, STATUS))
 }
 
@@ -309,9 +311,10 @@ mod tests {
         assert!(!conditions(&[(0, "tr"), (week, "tr")])[0].affects_service(at(week)));
         let found = conditions(&[(0, "trl"), (60, "trl")]);
         assert!(found[0].affects_service(at(60)));
-        let throttle = "no reassignment runs, but the broker has follower.replication.throttled.rate=1, and replicas \
-                        are throttled in 1 topic (orders); a throttled replica that is out of sync may never catch up";
-        let lag = "1 partition (orders-0): the replica on broker 2 stays out of sync, although that broker runs";
+        let throttle = "no reassignment is running, but the broker has follower.replication.throttled.rate=1, and \
+                        replicas are throttled in 1 topic (orders); a throttled replica that is out of sync may never \
+                        catch up";
+        let lag = "1 partition (orders-0): the replica on broker 2 stays out of sync, although that broker is running";
         assert_eq!([found[0].message.as_str(), found[1].message.as_str()], [throttle, lag]);
     }
 
@@ -334,7 +337,7 @@ mod tests {
     #[test]
     fn reassignment_without_progress_for_a_minute_is_stalled() {
         let stalled = "1 partition (moved-0): the reassignment to broker 101 has copied only 5000 KiB in 60 s, and can \
-                       hold back the stops of other brokers; the broker has follower.replication.throttled.rate=10";
+                       prevent other brokers from stopping; the broker has follower.replication.throttled.rate=10";
         assert_eq!(after_copying(&[(1, 1000), (1, 3000), (1, 6000)]), [stalled]);
         assert_eq!(after_copying(&[(1, 1000), (1, 1000)]), [""; 0]);
         assert_eq!(after_copying(&[(1, 1000), (1, 1000), (1, 90_000)]), [""; 0]);

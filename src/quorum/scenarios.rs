@@ -113,8 +113,8 @@ fn lost_majority_recovers_with_a_new_leader() {
     assert_eq!((quorum.leader, quorum.epoch), (Some(node(1)), Some(7)));
     assert_eq!(
         quorum.message,
-        "no leader responds, and too few controllers run to elect one: of 3 voters 1 is responding (3), 2 are down \
-         (1, 2), and 2 are needed; the last leader was node 1, in epoch 7"
+        "no leader responds, and too few controllers are running to elect one: of 3 voters, 1 is responding (3), 2 are \
+         down (1, 2), and 2 are needed; the last leader was node 1, in epoch 7"
     );
     let back = [
         (3, "cff", Q::Leaderless, M::Unknown),
@@ -220,7 +220,7 @@ fn frequent_leader_changes_are_unstable() {
     ]);
     let quorum = evaluator.quorum.as_ref().unwrap();
     assert_eq!((quorum.since, quorum.epochs_per_minute), (at(15), 3));
-    assert_eq!(quorum.message, "node 2 leads in epoch 7; the last minute had 3 new leaders and 3 new epochs");
+    assert_eq!(quorum.message, "node 2 leads in epoch 7; there were 3 new leaders and 3 new epochs in the last minute");
 }
 
 #[test]
@@ -289,9 +289,9 @@ fn controller_awaits_pods_without_dns_names() {
     let evaluator = node_config(1).run_scenario(&alone);
     assert_eq!(
         evaluator.quorum.as_ref().unwrap().message,
-        "no leader responds, and too few controllers run to elect one: of 3 voters 1 is responding (1), 2 are without a \
-         DNS name (2, 3), and 2 are needed; the pods without a DNS name were not created yet, or are not published until \
-         they are ready"
+        "no leader responds, and too few controllers are running to elect one: of 3 voters, 1 is responding (1), 2 are \
+         without a DNS name (2, 3), and 2 are needed; the pods without a DNS name were not created yet, or are not \
+         published until they are ready"
     );
     let stop = StopInputs {
         evaluator: &evaluator,

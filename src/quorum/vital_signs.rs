@@ -31,7 +31,7 @@ struct VitalSign {
 /// Causes come first: a JVM that collects garbage also loses time.
 const SIGNS: [VitalSign; 4] = [
     VitalSign {
-        name: "duration of an fsync",
+        name: "fsync duration",
         unit: "ms",
         value: |signs| signs.fsync_millis,
         limit: 1000,
@@ -83,7 +83,8 @@ impl VitalSigns {
             others.sort_unstable();
 
             let usual = others.get(others.len() / 2).copied().max(value(stopping))?;
-            (own / factor >= usual).then(|| format!("{name}: {own} {unit}, and {usual} {unit} on its peers; {remedy}"))
+            (own / factor >= usual)
+                .then(|| format!("{name}: {own} {unit}, compared with {usual} {unit} on its peers; {remedy}"))
         })
     }
 
@@ -94,7 +95,7 @@ impl VitalSigns {
             let least = bad.iter().min()?;
             let share = format!("{} of {} nodes", bad.len(), nodes.len());
             (bad.len() > 1 && 2 * bad.len() >= nodes.len())
-                .then(|| format!("{name}: at least {least} {unit} on {share}; for each, {remedy}"))
+                .then(|| format!("{name}: at least {least} {unit} on {share}; for each node, {remedy}"))
         })
     }
 
@@ -125,10 +126,10 @@ mod tests {
         for (own, peers, want) in [
             (busy, [idle, idle], None),
             (overloaded, [idle, overloaded], None),
-            ([5010, 0, 2, 1], [idle, busy], Some("duration of an fsync: 5010 ms, and 176 ms")),
-            ([0, 27, 90, 1], [idle, busy], Some("time in GC: 27 %, and 6 %")),
-            ([0, 0, 99, 1], [idle, busy], Some("time without a CPU: 99 %, and 39 %")),
-            ([0, 0, 2, 95], [idle, busy], Some("file descriptors in use: 95 %, and 1 %")),
+            ([5010, 0, 2, 1], [idle, busy], Some("fsync duration: 5010 ms, compared with 176 ms")),
+            ([0, 27, 90, 1], [idle, busy], Some("time in GC: 27 %, compared with 6 %")),
+            ([0, 0, 99, 1], [idle, busy], Some("time without a CPU: 99 %, compared with 39 %")),
+            ([0, 0, 2, 95], [idle, busy], Some("file descriptors in use: 95 %, compared with 1 %")),
         ] {
             let found = signs(own).abnormality(peers.map(signs).iter());
             assert_eq!(found.as_ref().and_then(|text| text.split(" on its").next()), want);
@@ -144,7 +145,7 @@ mod tests {
         assert_eq!(slow.abnormality_beside(&slow, peers.iter()), None);
         assert!(slow.abnormality_beside(&idle, peers.iter()).is_some());
 
-        let want = "duration of an fsync: at least 1208 ms on 2 of 3 nodes; for each, check its disk";
+        let want = "fsync duration: at least 1208 ms on 2 of 3 nodes; for each node, check its disk";
         assert_eq!(VitalSigns::shared_fault(&[&slow, &slow, &idle]).unwrap(), want);
         assert_eq!(VitalSigns::shared_fault(&[&slow, &idle]), None);
     }

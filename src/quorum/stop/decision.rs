@@ -137,8 +137,8 @@ impl<'a> StopRules<'a> {
         {
             let waits = self.announced_at.is_none() && self.age(since) < MAX_CATCH_UP_TIME;
             let findings = if waits { &mut blockers } else { &mut notes };
-            let message =
-                "the broker is loading consumer groups, which cannot commit meanwhile; a stop would restart that load";
+            let message = "the broker is loading consumer groups, which cannot commit meanwhile; a stop would restart \
+                           the loading";
             findings.push(StopFinding::new(Reason::GroupsLoading, message));
         }
 
@@ -174,7 +174,7 @@ impl<'a> StopRules<'a> {
     }
 
     fn progress_blocker(&self) -> Option<StopFinding> {
-        let message = "it is not known yet whether the other replicas copy records; ask again in a few seconds";
+        let message = "it is not known yet whether the other replicas copy records; try again in a few seconds";
         let has_replicas = self.evaluator.replicated_partitions().is_some_and(|all| !all.is_empty());
         let is_unchecked =
             self.progress.result == ProgressResult::Pending || (self.progress.lacked_partitions && has_replicas);
@@ -196,7 +196,7 @@ impl<'a> StopRules<'a> {
         let node_id = own_id.or(self.evaluator.peer_with_loss)?;
         let message = format!(
             "node {node_id} reports lost metadata, and a restart could erase its last copy; take snapshots of all \
-             volumes, and then delete the pod of node {node_id} to end the report"
+             volumes, and then delete the pod of node {node_id} to clear the report"
         );
         Some(StopFinding::new(Reason::MetadataLost, message))
     }
@@ -228,7 +228,7 @@ impl<'a> StopRules<'a> {
                 Some(StopFinding::new(Reason::QuorumLeaderless, "no leader responds; an election may be in progress"))
             }
             QuorumForStop::Unstable if votes => {
-                Some(StopFinding::new(Reason::QuorumUnstable, "the leader of the quorum changes again and again"))
+                Some(StopFinding::new(Reason::QuorumUnstable, "the leader of the quorum changes repeatedly"))
             }
             QuorumForStop::Working if votes => self.needed_by_quorum(),
             QuorumForStop::Unstable | QuorumForStop::Working | QuorumForStop::AlreadyDown => None,
@@ -247,7 +247,7 @@ impl<'a> StopRules<'a> {
             return None;
         }
         let node_id = self.evaluator.config.node_id;
-        let found = format!("without node {node_id} only {count} of {voters} voters are caught up");
+        let found = format!("without node {node_id}, only {count} of {voters} voters are caught up");
         let lagging = describe_lagging_voters(&others);
         let cause = describe_unavailable(&unavailable).map(|cause| format!("; {cause}")).unwrap_or_default();
         let awaited: String = self.awaited_voters().map(|id| format!("; node {id} has no vote yet")).collect();
@@ -298,8 +298,9 @@ impl<'a> StopRules<'a> {
         }
         let isr = self.evaluator.partitions.as_ref().filter(|isr| self.is_fresh(isr.observed_at));
         if self.quorum == QuorumForStop::AlreadyDown && isr.is_none_or(|isr| isr.count > 0) {
-            let message =
-                format!("the quorum cannot elect new leaders for the partitions of broker {id}, nor register it again");
+            let message = format!(
+                "the quorum cannot elect new leaders for the partitions of broker {id}, or register the broker again"
+            );
             return vec![StopFinding::new(Reason::LeaderElectionUnavailable, message)];
         }
         if let Some(cause) = &self.evaluator.partitions_failure {
@@ -307,7 +308,7 @@ impl<'a> StopRules<'a> {
             return vec![StopFinding::new(Reason::IsrNotObserved, message)];
         }
         if let Some(isr) = isr {
-            let message = format!("{} replicas of broker {id} are left to move to others", isr.count);
+            let message = format!("{} replicas of broker {id} still have to move to other brokers", isr.count);
             let draining =
                 (config.is_draining && isr.count > 0).then(|| StopFinding::new(Reason::ReplicasNotMoved, message));
             let mut blockers = isr.blockers();
@@ -368,7 +369,8 @@ impl<'a> StopRules<'a> {
         let settled_at = self.announced_at.and_then(|at| at.checked_add(ANNOUNCEMENT_DELAY));
         let is_early = |peer: &PeerShutdown| settled_at.is_some_and(|at| peer.queried_at < at);
         let peer = peers.iter().find(|peer| is_early(peer) || !self.is_fresh(peer.queried_at))?;
-        let message = format!("node {} has not been queried yet whether it is about to stop too", peer.node_id);
+        let message =
+            format!("node {} has not been queried yet to check whether it is also about to stop", peer.node_id);
         Some(StopFinding::new(Reason::PeerNotQueried, message))
     }
 
@@ -400,13 +402,13 @@ impl<'a> StopRules<'a> {
         let node_id = voter.node_id;
         if self.is_never_redundant() {
             let voters = format_voter_count(self.voters().len());
-            let effect = format!("after the stop it has no leader until node {node_id} is back");
+            let effect = format!("after the stop, it has no leader until node {node_id} is back");
             return Some(StopFinding::new(
                 Reason::QuorumNotRedundant,
                 format!("the quorum has only {voters}: {effect}"),
             ));
         }
-        let message = format!("node {node_id} is the leader; if the order of the stops is free, stop it last");
+        let message = format!("node {node_id} is the leader; if you can choose the order, stop it last");
         (voter.status == VoterStatus::Leader).then(|| StopFinding::new(Reason::NodeIsLeader, message))
     }
 

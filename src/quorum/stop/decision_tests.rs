@@ -168,9 +168,9 @@ fn controller_stops_unless_a_working_quorum_needs_it() {
 
 #[test]
 fn voter_waits_for_the_votes_that_make_the_quorum_redundant() {
-    let two = "without node 1 only 1 of 2 voters are caught up, and 2 are needed; node 3 has no vote yet";
-    let one = "without node 1 only 0 of 1 voters are caught up, and 1 are needed; node 2 has no vote yet; \
-               node 3 has no vote yet";
+    let two = "without node 1, only 1 of 2 voters are caught up, and 2 are needed; node 3 has no vote yet";
+    let one = "without node 1, only 0 of 1 voters are caught up, and 1 are needed; node 2 has no vote yet; node 3 has \
+               no vote yet";
     for (letters, controllers, want) in [("lc", 3, Some(two)), ("l", 3, Some(one)), ("l", 2, None), ("lcc", 5, None)] {
         let config = NodeConfig { controllers: (1..=controllers).map(node).collect(), ..node_config(1) };
         let evaluator = observed(config, &quorum(QuorumState::Healthy, 99, letters));
@@ -500,8 +500,8 @@ fn crashed_broker_is_no_spare_while_it_is_listed_in_sync() {
         evaluator.partitions = Some(broker_partitions(NOW - 2, partition(0, replicas, replicas)));
         let stop = StopInputs { links: &links_without(down), ..stop_inputs(&evaluator) }.evaluate();
         let messages: Vec<&str> = stop.blockers.iter().map(|blocker| blocker.message.as_str()).collect();
-        let want = "1 partition (orders-0): without broker 101 too few replicas remain, \
-                    because node 102 does not count: cannot connect to host102:9093";
+        let want = "1 partition (orders-0): without broker 101, too few replicas remain, because node 102 does not \
+                    count as available: cannot connect to host102:9093";
         assert_eq!(messages, Vec::from_iter(is_blocked.then_some(want)), "{replicas:?} {down:?}");
     }
 }

@@ -83,7 +83,10 @@ impl FailureSeries {
             return None;
         }
         let period = format_seconds(QUIET_PERIOD);
-        let message = format!("it has failed {} checks, and counts again after {period} without a failure", self.count);
+        let message = format!(
+            "it has failed {} checks, and counts as available again after {period} without a failure",
+            self.count
+        );
         Some(StopFinding::new(Reason::NodeUnstable, message))
     }
 

@@ -244,7 +244,7 @@ impl PeerObservation {
     }
 
     fn describe_mismatch(&self, other: NodeId) -> String {
-        format!("the name of node {} leads to node {other}", self.node_id)
+        format!("the name of node {} resolves to node {other}", self.node_id)
     }
 
     fn report(&self) -> Option<&NodeSelfReport> {
