@@ -16,10 +16,10 @@ pub struct AttachArgs {
     /// Attach to a Kafka that kraftlet did not configure: the path of its server.properties
     #[arg(long, env = "KRAFTLET_ATTACH", value_name = "FILE")]
     pub attach: Option<PathBuf>,
-    /// The Kafka release that runs there. Some ways to reload certificates depend on it
+    /// The release of the attached Kafka. Some methods of reloading certificates depend on it
     #[arg(long, env = "KRAFTLET_KAFKA_VERSION", requires = "attach")]
     pub kafka_version: Option<KafkaVersion>,
-    /// A folder where the agent notes which certificates Kafka was started with, for the time after its own restart
+    /// A folder where the agent records which certificates Kafka was started with, for use after the agent restarts
     #[arg(long, env = "KRAFTLET_STATE", value_name = "FOLDER", requires = "attach")]
     pub state: Option<PathBuf>,
     /// The files and folders that stay as they were at the start of the pod, separated by colons. A store in one of
@@ -32,7 +32,7 @@ pub struct AttachArgs {
     /// The port for status and metrics
     #[arg(long, env = "KRAFTLET_PORT", default_value_t = 9640, requires = "attach")]
     pub port: u16,
-    /// The port for orders, on loopback
+    /// The loopback port for commands to the agent
     #[arg(long, env = "KRAFTLET_ORDERS_PORT", default_value_t = 9641, requires = "attach")]
     pub orders_port: u16,
     /// The terminationGracePeriodSeconds of the pod. The preStop call waits for less than this time
@@ -42,7 +42,7 @@ pub struct AttachArgs {
     /// The SASL mechanism for listeners with SASL: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512
     #[arg(long, env = "KRAFTLET_SASL_MECHANISM", requires_all = ["attach", "sasl_password_file"])]
     pub sasl_mechanism: Option<LoginMechanism>,
-    /// The SASL user name. Without it, the agent has no login
+    /// The SASL user name. Without it, the agent has no SASL credentials
     #[arg(long, env = "KRAFTLET_SASL_USERNAME", requires = "sasl_mechanism")]
     pub sasl_username: Option<String>,
     /// The file with the SASL password

@@ -132,7 +132,9 @@ impl CertificateProvisioner {
             // The sidecar tries again. Kafka need not wait for a source that is down.
             Err(error) if error.exit() == Exit::Retryable => {
                 let cause = error.message();
-                warnings.push(format!("certificate {name}: the installed one is kept, as the source failed: {cause}"));
+                warnings.push(format!(
+                    "certificate {name}: the installed certificate is kept, because the source failed: {cause}"
+                ));
                 // Even if it is due for renewal.
                 let bundle = certificates::read_installed(&installed, &self.stores.format);
                 (bundle.filter(|bundle| self.is_usable(bundle, SystemTime::now())).ok_or(error)?, true)

@@ -102,7 +102,10 @@ impl DiskNote {
 
         let errors = Vec::from_iter(wanted.directories().into_iter().filter_map(|dir| note.write_in(dir).err()));
         let error = errors.first()?;
-        Some(Finding::warning(error.reason(), format!("the log directories are not noted: {}", error_chain(error))))
+        Some(Finding::warning(
+            error.reason(),
+            format!("the list of log directories cannot be saved: {}", error_chain(error)),
+        ))
     }
 
     /// For the sidecar's end. The next pod may not mount an emptied directory, and may have no other broker to ask.
@@ -169,20 +172,24 @@ impl DroppedLogDir {
         let may_have_replicas = |dir: &NotedLogDir| !dir.was_empty && !is_seen_empty(dir);
         let dropped = noted.iter().find(|dir| !dir.is_among(&wanted.log_dirs, &noted) && may_have_replicas(dir))?;
         let path = dropped.path.display();
-        let subject = format!("broker {} has run with log directory {path}, which the settings lack", wanted.node_id);
+        let subject =
+            format!("broker {} has run with log directory {path}, which is missing from the settings", wanted.node_id);
         Some(Self { subject, former_templates: noted.into_iter().map(|dir| dir.template).collect() })
     }
 
     pub fn refusal(&self, inputs: &NodeInputs, exit: Exit, risk: &str) -> CommandError {
-        let message =
-            format!("{}; want another broker as the leader of each partition that it had ({risk})", self.subject);
+        let message = format!(
+            "{}; another broker must be the leader of each partition that this broker had ({risk})",
+            self.subject
+        );
         let accept = AcceptedLoss::instruction(&inputs.node.pod.to_string(), SystemTime::now());
         let ways_out = [
             format!(
-                "to keep its records, mount its volume, and set `logDirs: {}` in storage; a broker that has run without that volume since needs it empty",
+                "to keep the directory's records, mount its volume, and set `logDirs: {}` in storage; if the broker \
+                 has since run without that volume, the volume must be empty",
                 json!(self.former_templates)
             ),
-            format!("only if it was emptied, or to lose its records on all replicas: {accept}"),
+            format!("only if the directory was emptied, or if you accept losing its records on all replicas: {accept}"),
         ];
         CommandError::new(exit, Reason::LogDirsChanged, message)
             .with_notes(ways_out.map(|way| Severity::Note.label(way)).into())

@@ -58,8 +58,9 @@ pub fn static_disk_warning(inputs: &NodeInputs, wanted: &DesiredStorage) -> Opti
         return None;
     }
     let message = format!(
-        "the settings have a dynamic quorum, but {} looks like the disk of a static one; if no leader is elected, set \
-         quorum.type back to static, start the pods, and run `kubectl kraftlet upgrade --dynamic-quorum{} --cluster {}`",
+        "the settings have a dynamic quorum, but {} looks like the disk of a static quorum; if no leader is elected, \
+         set quorum.type back to static, start the pods, and run `kubectl kraftlet upgrade --dynamic-quorum{} \
+         --cluster {}`",
         dir.display(),
         inputs.namespace_flag(),
         inputs.cluster.name
@@ -93,15 +94,16 @@ fn check_sole_broker(
 /// beside it, Kafka may elect its empty replicas, and they erase their own. So the nodes with records fail closed.
 fn check_formed_mark(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
     let cause = if inputs.cluster.lacks_formed_mark() && storage::has_metadata_records(&wanted.metadata_log_dir) {
-        "this node has metadata records, but neither the settings nor the webhook's record mark the cluster as formed"
+        "this node has metadata records, but neither the settings nor the webhook's stored state mark the cluster as \
+         formed"
     } else if has_note(&inputs.run_folder, UNMARKED_FILE, &inputs.cluster_id) {
         "this pod was started before the cluster was marked as formed"
     } else {
         return Ok(());
     };
     let message = format!(
-        "{cause}; a node with an empty disk may run as that of a new cluster, and would erase the replicas on this one; \
-         want all pods stopped, and only then `formed: true` in the settings"
+        "{cause}; a node with an empty disk may be running as part of a new cluster, and would erase this node's \
+         replicas; stop all pods, and only then set `formed: true` in the settings"
     );
     Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message))
 }

@@ -47,8 +47,9 @@ pub fn engine_steps(inputs: &NodeInputs, source: Option<&Path>) -> Result<Vec<Di
     for class in [PLAIN_HANDLER, TOKEN_HANDLER] {
         let is_needed = inputs.server_properties.lines.iter().any(|line| line.value.starts_with(class));
         if is_needed && !String::from_utf8_lossy(&jar).contains(&class.replace('.', "/")) {
-            let message =
-                format!("the given jar lacks {class}: give that of this release, or none for the built-in one");
+            let message = format!(
+                "the given jar lacks {class}: provide the jar of this release, or omit it to use the built-in jar"
+            );
             return Err(CommandError::new(Exit::ActionRequired, Reason::EngineJarInvalid, message));
         }
     }

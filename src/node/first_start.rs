@@ -25,8 +25,8 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
     {
         let known = version.nearest_known();
         let message = format!(
-            "log directory {} is not formatted, and the layout of Kafka {version} is unknown; want a newer kraftlet, \
-             or `metadataVersion: \"{known}\"` in the settings to format it as Kafka {known} does",
+            "log directory {} is not formatted, and the layout of Kafka {version} is unknown; upgrade kraftlet, or set \
+             `metadataVersion: \"{known}\"` in the settings to format it as Kafka {known} does",
             dir.path.display()
         );
         refusals.push((message, Reason::KafkaNewerThanKraftlet));
@@ -34,8 +34,8 @@ pub fn check_first_start(inputs: &NodeInputs, plan: &StoragePlan) -> Result<(), 
     // KIP-853.
     if plan.directories.iter().any(is_new) && cluster.quorum != QuorumVoters::Static && !version.is_at_least(3, 9) {
         let message = format!(
-            "the settings have a dynamic quorum, which the image's Kafka {version} cannot run, so nothing is formatted; \
-             want an image of Kafka 3.9 or newer"
+            "the settings have a dynamic quorum, which the image's Kafka {version} cannot run, so nothing is \
+             formatted; use an image of Kafka 3.9 or newer"
         );
         refusals.push((message, Reason::SettingsInvalid));
     }
@@ -86,8 +86,8 @@ fn unrelated_anchors(NodeInputs { cluster, node, .. }: &NodeInputs, checked: &[C
         };
         let Some(unrelated) = unrelated else { continue };
         let message = format!(
-            "certificates.{}.trust: {unrelated} is unrelated to the nodes' issuer, and could issue their super user; want \
-             {LISTENER_FOR_OTHER_CAS}",
+            "certificates.{}.trust: {unrelated} is unrelated to the nodes' issuer, and could issue a certificate for \
+             their super user; add {LISTENER_FOR_OTHER_CAS}",
             config.name
         );
         findings.push(Finding::warning(Reason::SuperUsersFromOtherCa, message));
@@ -112,5 +112,8 @@ fn is_new(dir: &PlannedLogDir) -> bool {
 }
 
 fn refusal_of_new_cluster(warning: &Finding) -> (String, Reason) {
-    (format!("{}; a cluster that has run starts with `formed: true`", warning.message), warning.reason)
+    (
+        format!("{}; if the cluster has run before, set `formed: true` to start it anyway", warning.message),
+        warning.reason,
+    )
 }

@@ -46,7 +46,8 @@ pub struct InputArgs {
     /// The naming scheme of the KAFKA_* variables in Kafka's image: apache (default), confluent, bitnami or kubedb
     #[arg(long, env = IMAGE_PROFILE_VARIABLE, value_name = "PROFILE")]
     pub image_profile: Option<ImageProfile>,
-    /// The Kafka release of the image, if it is older than kafkaVersion in the settings, or newer than kraftlet knows
+    /// The Kafka release of the image, if it is older than kafkaVersion in the settings, or newer than the releases
+    /// known to kraftlet
     #[arg(long, env = IMAGE_RELEASE_VARIABLE, value_name = "RELEASE")]
     pub image_release: Option<KafkaVersion>,
 }
@@ -149,10 +150,9 @@ pub fn read_with_stateful_set(args: &InputArgs) -> Result<NodeInputs, CommandErr
     let text = read_settings_file(&args.settings)?;
     let mut cluster = parse_settings_file(&args.settings, &text)?;
     if cluster.cluster_id.is_none() {
-        print_note(
-            Severity::Note
-                .label("the settings have no clusterId, so the webhook makes the ids; those shown here are examples"),
-        );
+        print_note(Severity::Note.label(
+            "the settings have no clusterId, so the webhook generates the ids; the ids shown here are examples",
+        ));
         let example = cluster::random_identity(&cluster).and_then(|identity| cluster.with_identity(identity));
         cluster = example.map_err(CommandError::invalid_input)?;
     }
@@ -384,7 +384,7 @@ fn parse_settings_or_manifests(path: &Path, text: &str) -> Result<Cluster, Comma
             [Ok(cluster)] => Ok(Cluster::clone(cluster)),
             [Err(refusal)] => Err(CommandError::new(Exit::Usage, refusal.reason(), refusal)),
             several => {
-                let message = format!("{file} has {} ConfigMaps with settings; want one", several.len());
+                let message = format!("{file} has {} ConfigMaps with settings, expected exactly one", several.len());
                 Err(CommandError::new(Exit::Usage, Reason::SettingsInvalid, message))
             }
         }

@@ -51,7 +51,8 @@ impl AttachedAgent {
         if args.pod_name.as_ref().is_none_or(|pod| *pod == self.pod) {
             return Ok(());
         }
-        let message = format!("the sidecar of {} is attached, so it has no settings with other nodes", self.pod);
+        let message =
+            format!("the sidecar of {} runs in attach mode, so it has no settings that list the other nodes", self.pod);
         let error = CommandError::new(Exit::Usage, Reason::SettingsMissing, message);
         Err(error.with_advice(&format!("kubectl kraftlet {command}")))
     }

@@ -83,7 +83,7 @@ fn check_certificate(
     let mut findings = provisioner.preflight(&bundle, now);
     if needs_machine && bundle.leaf().ip_addresses().is_empty() {
         let leaf = bundle.leaf().fingerprint().short();
-        let message = format!("leaf {leaf} does not cover host {{hostIp}}; it has no IP address");
+        let message = format!("certificate {leaf} does not cover host {{hostIp}}; it has no IP address");
         findings.push(Finding::refusal(Reason::HostNotCovered, message));
     }
     Ok(findings.iter().filter(|finding| finding.is_refusal()).map(Finding::with_reason).collect())

@@ -32,7 +32,7 @@ pub(crate) fn read_store_password(path: &Path) -> Result<StorePassword, CommandE
 /// `None` also if the file is unusable, which [`read_password`] reports.
 pub fn password_warning(path: &Path) -> Option<Finding> {
     let defect = unintended_part(&read_password(path).ok()?)?;
-    let message = format!("{}: the password has {defect}, which counts as a part of it", path.display());
+    let message = format!("{}: the password has {defect}, which counts as part of the password", path.display());
     Some(property_warning(Reason::TextSuspicious, &message))
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn unintended_part(password: &str) -> Option<String> {
     let defect = if password.contains(['\r', '\n']) {
         "a line break"
     } else if password.trim_ascii() != password {
-        "a blank or a tab at its beginning or its end"
+        "a leading or trailing space or tab"
     } else if is_quoted('"') || is_quoted('\'') {
         "a pair of quotes around it"
     } else {
@@ -73,7 +73,7 @@ mod tests {
         check(b"a b\r\n", "a b", None);
         check(b"\xff\xfea\0b\0\r\0\n\0", "ab", None);
         check(b"\xef\xbb\xbfab\n", "\u{feff}ab", Some("a byte order mark (U+FEFF)"));
-        check(b"ab \r\n", "ab ", Some("a blank or a tab at its beginning or its end"));
+        check(b"ab \r\n", "ab ", Some("a leading or trailing space or tab"));
         check(b"\"ab\"\r\n", "\"ab\"", Some("a pair of quotes around it"));
         check(b"ab\ncd", "ab\ncd", Some("a line break"));
         assert_eq!(parse_password(b"\xef\xbb\xbf\r\n").unwrap_err(), "the password is empty");

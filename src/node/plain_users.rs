@@ -40,7 +40,7 @@ pub(super) fn omit_users_without_password(
                 if cluster::is_login_of_cluster(cluster, &line.key, &line.value, &password) {
                     continue;
                 }
-                "a placeholder that nothing has replaced"
+                "a placeholder that was not replaced"
             } else if password.references.iter().any(is_missing) {
                 if cluster::is_login_of_nodes(cluster, &line.key, &line.value, &password) {
                     warnings.push(cluster::placeholder_finding(&line.key, password.user));

@@ -100,7 +100,7 @@ impl RetentionNote {
             return None;
         }
         let error = disk::apply([&DiskStep::replace(&self.file, text, NOTE_MODE)]).err()?;
-        Some(Finding::warning(error.reason(), format!("the retention is not noted: {}", error_chain(&error))))
+        Some(Finding::warning(error.reason(), format!("the retention cannot be saved: {}", error_chain(&error))))
     }
 
     fn content(&self, stored: &StoredRetention, properties: &ServerProperties) -> NoteContent {

@@ -147,7 +147,7 @@ impl LostReplicas {
         }
         let mut silent = self.by_leader.iter().filter(|(leader, _)| !self.responding_leaders.contains(leader));
         if let Some((leader, names)) = silent.next() {
-            risks.push(format!("leader {leader} for {names}, which does not respond"));
+            risks.push(format!("leader {leader} for {names}, but that leader does not respond"));
         }
         (!risks.is_empty()).then(|| format!("broker {} reports {}", self.source, risks.join("; it also reports ")))
     }
@@ -171,7 +171,7 @@ impl LostReplicas {
     fn last_known_state(&self) -> String {
         let source = self.source;
         if self.not_in_sync_on_source.is_empty() {
-            return format!("broker {source} runs and was in sync for all of them");
+            return format!("broker {source} is running and was in sync for all of these partitions");
         }
         format!("broker {source} was not in sync for {}", self.not_in_sync_on_source)
     }
@@ -262,7 +262,9 @@ mod tests {
 
     #[test]
     fn partitions_without_a_quorum_permit_nothing() {
-        for (leader, want) in [(2, "runs and was in sync for all of them"), (3, "was not in sync for orders-0")] {
+        for (leader, want) in
+            [(2, "is running and was in sync for all of these partitions"), (3, "was not in sync for orders-0")]
+        {
             let mut observation = observation(&[1, 2, 3], &[leader], Some(leader));
             observation.quorum_leader = Err(LeaderUnknown("controller 2: not leader".to_owned()));
             assert_eq!(refusal(&observation), UNKNOWN);

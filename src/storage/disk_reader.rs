@@ -169,7 +169,7 @@ fn try_observe_log_dir(path: &Path) -> io::Result<LogDirState> {
             Err(error) => return Err(error),
         }
     }
-    Err(io::Error::other("no directory above it exists"))
+    Err(io::Error::other("none of its parent directories exists"))
 }
 
 fn observe_contents(path: &Path, metadata: &fs::Metadata) -> io::Result<LogDirContents> {
@@ -271,7 +271,7 @@ fn unreadable_file(path: &Path) -> impl Fn(io::Error) -> ReportedError {
 /// Kafka replaces its files by renaming, which would replace the link and not the file.
 fn link_error(path: &Path) -> ReportedError {
     let target = fs::read_link(path).unwrap_or_else(|_| PathBuf::from("?"));
-    let found = format!("is a symbolic link to {}; want the file itself", target.display());
+    let found = format!("is a symbolic link to {}; replace the link with the file itself", target.display());
     file_error(Reason::StorageFileIsLink, path, &found)
 }
 
@@ -286,7 +286,7 @@ fn read_file(path: &Path, limit: u64) -> ObservedFile {
         io::ErrorKind::InvalidInput => file_error(Reason::StorageFileNotRegular, path, "is not a regular file"),
         io::ErrorKind::FileTooLarge => {
             let size = fs::metadata(path).map_or(limit + 1, |file| file.len());
-            file_error(Reason::StorageFileTooLarge, path, &format!("has {size} bytes; want at most {limit}"))
+            file_error(Reason::StorageFileTooLarge, path, &format!("has {size} bytes, expected at most {limit}"))
         }
         _ => unreadable_file(path)(error),
     })
@@ -303,7 +303,7 @@ fn check_temporary_file(path: &Path) -> Option<ReportedError> {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return None,
         Err(error) => format!("cannot be read: {error}"),
     };
-    Some(file_error(Reason::TemporaryFileBlocked, path, &format!("{found}; want nothing there")))
+    Some(file_error(Reason::TemporaryFileBlocked, path, &format!("{found}; expected nothing at this path")))
 }
 
 #[allow(clippy::unnecessary_cast, reason = "the counters have other widths on other systems")]
@@ -361,7 +361,7 @@ mod tests {
         let found = observe([root.path()]);
         let ObservedFile::Unusable(error) = &found.dirs[0].contents().unwrap().bootstrap_checkpoint else { panic!() };
         assert_eq!(error.reason().name(), "StorageFileTooLarge");
-        let want = format!("has {size} bytes; want at most {CHECKPOINT_LIMIT}");
+        let want = format!("has {size} bytes, expected at most {CHECKPOINT_LIMIT}");
         assert!(error.to_string().ends_with(&want), "{error}");
     }
 }

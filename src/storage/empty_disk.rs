@@ -106,11 +106,11 @@ pub fn evaluate_controller_disk(
         if desired.initial_voters.is_none()
             && matches!(responses, [QuorumQueryResponse { result: Err(QuorumQueryError::NotLeader(_)), .. }])
         {
-            let evidence = "the only other voter runs, and no leader is elected without its vote";
+            let evidence = "the only other voter is running, and no leader can be elected without its vote";
             return Ok(EmptyDiskStart::Verified(evidence.to_owned()));
         }
         let message = format!(
-            "{evidence}, but no leader has confirmed that the others hold all its records ({})",
+            "{evidence}, but no leader has confirmed that the other voters hold all its records ({})",
             render_responses(responses)
         );
         return Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderMissing, message));
@@ -128,8 +128,8 @@ fn evaluate_new_cluster(responses: &[QuorumQueryResponse]) -> Result<EmptyDiskSt
         return Ok(EmptyDiskStart::AsConfigured);
     }
     let message = format!(
-        "{available} other controllers may be running, and {majority} can elect a leader without this node; want that \
-         leader to confirm whether they hold records ({})",
+        "{available} other controllers may be running, and {majority} can elect a leader without this node; waiting \
+         for that leader to confirm whether they hold records ({})",
         render_responses(responses)
     );
     Err(StorageRefusal::retryable(Reason::EmptyDiskLeaderPending, message))
@@ -165,19 +165,19 @@ fn evaluate_formed_cluster(
         // Without a vote, this directory can do no harm. In a static quorum this node would still vote, but the rule
         // does not count it, because the leader does not.
         if !is_static {
-            return Ok(EmptyDiskStart::Verified(format!("leader {leader} reports no vote of this directory")));
+            return Ok(EmptyDiskStart::Verified(format!("leader {leader} does not list this directory as a voter")));
         }
         let voters: Vec<String> = info.voters.iter().map(|voter| voter.replica_id.to_string()).collect();
         let voters = voters.join(", ");
         let message =
-            format!("leader {leader} reports the voters {voters}; want this node among them, as in its settings");
+            format!("leader {leader} reports the voters {voters}, expected this node among them, as in its settings");
         return Err(StorageRefusal::new(Reason::EmptyDiskControllerNotVoter, message));
     }
     let epoch = info.leader_epoch;
     let Some(high_watermark) = info.high_watermark else {
         let message = format!(
-            "leader {leader} in epoch {epoch} does not report yet up to which offset records are committed; want a \
-             high watermark"
+            "leader {leader} in epoch {epoch} has not reported yet up to which offset records are committed; waiting \
+             for a high watermark"
         );
         return Err(StorageRefusal::retryable(Reason::EmptyDiskHighWatermarkUnknown, message));
     };
@@ -186,11 +186,12 @@ fn evaluate_formed_cluster(
     if holders.are_enough() {
         let ids: Vec<String> = holders.node_ids.iter().map(NodeId::to_string).collect();
         let ids = ids.join(", ");
-        let evidence = format!("since the first query, the voters {ids} have shown all records up to {position}");
+        let evidence =
+            format!("since the first query, the voters {ids} have been seen to hold all records up to {position}");
         return Ok(EmptyDiskStart::Verified(evidence));
     }
     let message = format!(
-        "{} of the {} other voters hold all records up to {position}; want {}, so that no majority is possible \
+        "{} of the {} other voters hold all records up to {position}, expected {}, so that no majority is possible \
          without these records ({})",
         holders.node_ids.len(),
         info.voters.len().saturating_sub(1),
@@ -352,8 +353,8 @@ mod tests {
                 "{formation:?} {log_end_offset:?}"
             );
         };
-        let evidence = "since the first query, the voters 2, 3 have shown all records up to high watermark 100 of \
-                        leader 2 in epoch 1";
+        let evidence = "since the first query, the voters 2, 3 have been seen to hold all records up to high watermark \
+                        100 of leader 2 in epoch 1";
         let verified = || EmptyDiskStart::Verified(evidence.to_owned());
         check(ClusterFormation::NeverFormed, None, verified());
         check(ClusterFormation::LeaderSeen, None, verified());
@@ -458,28 +459,28 @@ mod tests {
         for (responses, want) in [
             (
                 vec![],
-                "the cluster is marked as formed, but no leader has confirmed that the others \
-                 hold all its records (none was queried)",
+                "the cluster is marked as formed, but no leader has confirmed that the other voters hold all its \
+                 records (none was queried)",
             ),
             (
                 vec![failure(2, QuorumQueryError::NotRunning("connection refused".to_owned()))],
-                "the cluster is marked as formed, but no leader has confirmed that the others \
-                 hold all its records (controller 2: connection refused)",
+                "the cluster is marked as formed, but no leader has confirmed that the other voters hold all its \
+                 records (controller 2: connection refused)",
             ),
             (
                 vec![quorum(7, Some(100), &[(2, 100, 0), (1, 0, 0), (3, 80, 0), (4, 100, 12_000), (5, 100, 0)])],
-                "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7; want 3, \
+                "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7, expected 3, \
                  so that no majority is possible without these records (voter 3 has log end offset 80; voter 4 has not \
                  fetched since the first query)",
             ),
             (
                 vec![quorum(7, None, &[(2, 100, 0), (1, 0, 0)])],
-                "leader 2 in epoch 7 does not report yet up to which offset records are committed; want a high \
+                "leader 2 in epoch 7 has not reported yet up to which offset records are committed; waiting for a high \
                  watermark",
             ),
             (
                 vec![quorum(7, Some(1), &[(2, 100, 0), (3, 0, 0)])],
-                "leader 2 reports the voters 2, 3; want this node among them, as in its settings",
+                "leader 2 reports the voters 2, 3, expected this node among them, as in its settings",
             ),
         ] {
             assert_eq!(evaluate_controller_disk(&desired, &formed(), None, &responses).unwrap_err().to_string(), want);

@@ -29,7 +29,8 @@ pub(crate) fn check(folder: &Path, sizes: &BTreeMap<String, u64>) -> Vec<Storage
         remedies.push((newest.as_str(), remedy));
     }
     let refuse = |(name, remedy): (&str, String)| {
-        let message = format!("{} is empty, and Kafka would end at it; {remedy}", folder.join(name).display());
+        let message =
+            format!("{} is empty, and Kafka would exit when it reads the file; {remedy}", folder.join(name).display());
         StorageRefusal::new(Reason::MetadataFileEmpty, message)
     };
     remedies.into_iter().map(refuse).collect()

@@ -88,7 +88,7 @@ impl<'a> StorageCheck<'a> {
                 let (path, file) = (path.display(), file.display());
                 self.refuse(
                     Reason::LogDirNotADirectory,
-                    format!("log directory {path}: {file} is a file; want a directory"),
+                    format!("log directory {path}: {file} is a file, expected a directory"),
                 );
             }
             // For example a volume that is not mounted, or a copied link.
@@ -159,9 +159,9 @@ impl<'a> StorageCheck<'a> {
         }
         if contents.has_lost_and_found {
             let found = format!(
-                "holds lost+found, so it is the root of a file system, and a broker accepts topic partitions only; \
-                 new cluster: use a sub-directory, for example {}; cluster with data: add an init container that runs \
-                 rmdir on lost+found",
+                "holds lost+found, so it is the root of a file system, and a broker accepts topic partitions only; for \
+                 a new cluster, use a subdirectory such as {}; for a cluster with data, add an init container that \
+                 runs rmdir on lost+found",
                 path.join("kafka").display()
             );
             self.refuse_dir(path, Reason::LogDirIsVolumeRoot, &found);
@@ -181,24 +181,25 @@ impl<'a> StorageCheck<'a> {
             MetaProperties::decode(meta_properties).map_err(|error| self.refusals.push(error.context(message))).ok()?;
         if meta.cluster_id != desired.cluster_id.as_str() {
             let (found, wanted): (String, _) = (meta.cluster_id.chars().take(64).collect(), &desired.cluster_id);
-            let found = format!("belongs to cluster.id {found}; want {wanted}");
+            let found = format!("belongs to cluster.id {found}, expected {wanted}");
             self.refuse_dir(path, Reason::LogDirClusterIdMismatch, &found);
         }
         if meta.node_id != desired.node_id {
-            let found = format!("belongs to node.id {}; want {}", meta.node_id, desired.node_id);
+            let found = format!("belongs to node.id {}, expected {}", meta.node_id, desired.node_id);
             self.refuse_dir(path, Reason::LogDirNodeIdMismatch, &found);
         }
         if MetaProperties::is_from_zookeeper(meta_properties) && !self.has_metadata_log_folder() {
             let found = format!(
                 "is from a broker with ZooKeeper (meta.properties has version 0), and {} has no {METADATA_PARTITION}; \
-                 want a broker that was migrated to KRaft",
+                 migrate the broker to KRaft first",
                 desired.metadata_log_dir.display()
             );
             self.refuse_dir(path, Reason::MetaPropertiesFromZooKeeper, &found);
         }
         // Kafka does not start with such an id.
         if let Some(id) = meta.directory_id.filter(|id| id.is_reserved()) {
-            let found = format!("has directory.id {id}, which Kafka reserves; want one of its own");
+            let found =
+                format!("has directory.id {id}, which Kafka reserves; expected an id that is unique to this directory");
             self.refuse_dir(path, Reason::DirectoryIdReserved, &found);
         }
         Some(meta)
@@ -252,14 +253,15 @@ impl<'a> StorageCheck<'a> {
         let (reason, found) = match access.write {
             WriteAccess::ReadOnly => (Reason::DiskReadOnly, "is on a read-only file system".to_owned()),
             WriteAccess::Denied => {
-                let wanted = format!("want it writable for this process, {}:{}", process.uid, process.gid);
+                let wanted =
+                    format!("make it writable for this process, which runs as {}:{}", process.uid, process.gid);
                 (Reason::LogDirNotWritable, format!("belongs to {uid}:{gid} with mode {mode:04o}; {wanted}"))
             }
             // Only the owner can read the first snapshot, and write to the directories.
             WriteAccess::Allowed if process.uid == 0 && uid != 0 => {
                 let found = format!(
                     "belongs to uid {uid}, but this process is root, and Kafka could not use what root writes there; \
-                     want this process to run as uid {uid}"
+                     run this process as uid {uid}"
                 );
                 (Reason::LogDirOwnerMismatch, found)
             }

@@ -71,7 +71,8 @@ pub(crate) fn evaluate<'a>(
             check.refuse_dir(path, Reason::MetadataVersionTooNew, &found);
         } else if has_bootstrap_records(first_snapshot.as_ref()) && needs_old_layout {
             let message = format!(
-                "{} was formatted by Kafka 4.4 or newer, whose layout Kafka {release} does not read; want 4.4 at least",
+                "{} was formatted by Kafka 4.4 or newer, whose layout Kafka {release} cannot read; use Kafka 4.4 or \
+                 newer",
                 path.display()
             );
             check.refuse(Reason::LogDirFromNewerKafka, message);
@@ -116,8 +117,8 @@ fn evaluate_empty_disk<'a>(
         Ok(EmptyDiskStart::AsConfigured) => {
             if evidence == FormationEvidence::LossAccepted {
                 let message = format!(
-                    "{log_dir} starts with an empty log without a check of the other voters, as the settings accept; \
-                     committed records may be lost"
+                    "{log_dir} starts with an empty log without a check of the other voters, because the settings \
+                     accept the loss; committed records may be lost"
                 );
                 check.note(Reason::EmptyDiskLossAccepted, message);
             }
@@ -163,13 +164,13 @@ fn formation_evidence(
         ),
         (ClusterFormation::Formed, _) => "the cluster is marked as formed".into(),
         (ClusterFormation::LeaderSeen, _) => {
-            "the cluster has formed, as another node has shown to this pod before".into()
+            "the cluster has formed, as another node showed to this pod earlier".into()
         }
         (ClusterFormation::ControllerHasMetadata(node_id), _) => {
-            format!("the cluster has formed, as controller {node_id} has committed metadata")
+            format!("the cluster has formed, because controller {node_id} has committed metadata")
         }
         (ClusterFormation::BrokerServes(node_id), _) => {
-            format!("the cluster has formed, as broker {node_id} serves requests")
+            format!("the cluster has formed, because broker {node_id} serves requests")
         }
         (ClusterFormation::AgentReports(node_id), _) => {
             format!("the cluster has formed, as the agent of node {node_id} reports")
@@ -211,7 +212,7 @@ fn check_before_first_start(
     {
         let found = render_directory_id(meta.directory_id);
         let found =
-            format!("has directory.id {found}; want {wanted}, the id of initial voter {node_id} in the settings");
+            format!("has directory.id {found}, expected {wanted}, the id of initial voter {node_id} in the settings");
         check.refuse_dir(path, Reason::VoterDirectoryIdMismatch, &found);
     }
     let found = first_snapshot.and_then(|snapshot| snapshot.voters.as_deref());
@@ -221,7 +222,8 @@ fn check_before_first_start(
     if is_readable && found != voters {
         let snapshot = path.join(METADATA_PARTITION).join(FIRST_SNAPSHOT);
         let (found, wanted) = (render_voters(&found), render_voters(&voters));
-        let message = format!("{} contains the voters {found}; want {wanted} as in the settings", snapshot.display());
+        let message =
+            format!("{} contains the voters {found}, expected {wanted} as in the settings", snapshot.display());
         check.refuse(Reason::InitialVotersMismatch, message);
     }
 }
@@ -250,7 +252,7 @@ fn add_notes_after_first_start(
         let (found, wanted) = (render_directory_id(meta.directory_id), own.directory_id);
         let message = format!(
             "log directory {path} has directory.id {found}, but the settings have {wanted} for this node as an initial \
-             voter; want `formed: true` in the settings once the cluster has formed"
+             voter; set `formed: true` in the settings once the cluster has formed"
         );
         check.note(Reason::VoterDirectoryIdMismatch, message);
     }

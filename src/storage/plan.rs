@@ -142,7 +142,7 @@ fn may_begin_log(check: &StorageCheck<'_>, log_dirs: &[InspectedLogDir<'_>], vot
 fn unused_dir_warning(path: &Path) -> Finding {
     let message = format!(
         "{} is a formatted log directory that the settings do not name, so Kafka starts without its records; to use \
-         them, want it in storage.logDirs, and the clusterId and node id of its meta.properties",
+         them, add it to storage.logDirs, and use the clusterId and node id from its meta.properties",
         path.display()
     );
     Finding::warning(Reason::LogDirsChanged, message)
@@ -198,12 +198,12 @@ fn check_cluster_id(check: &mut StorageCheck<'_>) {
         |dir: &ObservedLogDir| dir.contents().is_some_and(|contents| contents.meta_properties != ObservedFile::Absent);
     if check.is_new_cluster() && !check.observed.dirs.iter().any(is_formatted) {
         let message = "neither `formed: true` in the settings nor a formatted log directory shows that the cluster \
-                       exists, and a new one cannot have this id";
+                       exists, and a new cluster cannot have this id";
         check.refusals.push(error.context(message));
     } else if let Some(source) = check.desired.cluster_id.published_in() {
         let id = &check.desired.cluster_id;
         let message = format!(
-            "cluster id {id} is the example of {source}, so other clusters may have it, and Kafka does not detect a \
+            "cluster id {id} is the example from {source}, so other clusters may have it, and Kafka does not detect a \
              connection to one of them; the id of an existing cluster cannot be changed"
         );
         check.note(Reason::ClusterIdNotUnique, message);
@@ -311,7 +311,8 @@ fn check_directory_ids(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir
         if first != log_dir.dir.path {
             let (first, second) = (first.display(), log_dir.dir.path.display());
             let message = format!(
-                "log directories {first} and {second} have the same directory.id {id}; want one each: one is a copy"
+                "log directories {first} and {second} have the same directory.id {id}, so one of them is a copy; \
+                 expected a unique id for each"
             );
             check.refuse(Reason::DirectoryIdDuplicate, message);
         }
@@ -348,7 +349,8 @@ impl SpaceRequirement<'_> {
         free.into_iter().filter_map(move |(free, wanted, unit)| {
             let found = free.filter(|free| *free < wanted)?;
             let message = format!(
-                "log directory {path} is not formatted and its file system has {found} {unit} free; want {wanted}"
+                "log directory {path} is not formatted and its file system has {found} {unit} free, expected at least \
+                 {wanted}"
             );
             // Space may become free.
             Some(StorageRefusal::retryable(Reason::DiskFull, message))
