@@ -28,7 +28,7 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet check --namespace prod   # after it
 
 The command changes nothing. To test the webhook, it sends a ConfigMap as a dry run to the namespace. \
-docs/reference/messages.md has a remedy for each reason. To check a Kafka cluster, use doctor.
+docs/reference/messages.md lists a fix for each reason. To check a Kafka cluster, use doctor.
 Required permissions: get deployments, leases and configmaps in kraftlet-system; get both kinds of \
 webhook configurations; create configmaps in the namespace; for more details, list pods in all namespaces, and get \
 pods/log in kraftlet-system.
@@ -79,7 +79,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlCheckArgs) -> Result<Comm
             &DoctorLocation::Cluster { flags: cluster.kubeconfig.flags(SYSTEM_NAMESPACE), cluster: String::new() };
         let mut output = DoctorView { report: &report, nodes, location, duration: begun.elapsed() }.render(args.output);
         if args.output == OutputFormat::Table && !report.all.is_empty() {
-            output.text.push_str("docs/reference/messages.md#installation has a remedy for each reason.\n");
+            output.text.push_str("docs/reference/messages.md#installation lists a fix for each reason.\n");
         }
         Ok(output)
     })
@@ -175,7 +175,7 @@ impl Deployments {
         let is_down = unavailable.iter().any(|one| one.severity == DoctorSeverity::Critical);
         report.add_checks(deployments.len(), unavailable);
         if is_down {
-            report.add_unchecked("whether webhook and signer work, until this is repaired");
+            report.add_unchecked("whether the webhook and the signer work, until this is fixed");
         }
         Ok(!is_down)
     }

@@ -32,23 +32,23 @@ use crate::{kafka, pki};
 #[command(after_help = "Example:
   kubectl kraftlet client shop --namespace prod --cluster events | kubectl apply --server-side -f -
 
-The Secret events-client-shop then has the client's key and certificate (tls.key, tls.crt), the trusted \
-CAs (ca.crt), and client.properties: the whole configuration of a Java client, with the same certificates. \
-librdkafka.conf is the configuration of other clients, which run in the folder with these files. \
-For programs that need PKCS12, it also has keystore.p12, truststore.p12 and their store.password. \
-Run the command again before the certificate expires. Without --server-side, kubectl copies the key to an annotation.
+The Secret events-client-shop then contains the client's key and certificate (tls.key, tls.crt), the trusted CAs \
+(ca.crt), and client.properties, which is the complete configuration of a Java client, with the same certificates. \
+librdkafka.conf is the configuration for other clients, which must run in the folder that contains these files. For \
+programs that need PKCS12, the Secret also contains keystore.p12, truststore.p12 and their store.password. Run the \
+command again before the certificate expires. Without --server-side, kubectl copies the key to an annotation.
 
-If the cluster has its certificates from cert-manager, the command prints a Certificate for the same issuer, \
-which cert-manager renews. The two configurations are then in a ConfigMap with the name of the Secret.
+If the cluster gets its certificates from cert-manager, the command prints a Certificate for the same issuer, which \
+cert-manager renews. The two configurations are then in a ConfigMap with the same name as the Secret.
 
-Required permissions: list pods; get configmaps; with the signer, create and get certificatesigningrequests, \
-patch certificatesigningrequests/approval, approve signers clients.kraftlet.dev/<namespace>.<cluster>.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Required permissions: list pods; get configmaps; with the signer, create and get certificatesigningrequests, patch \
+certificatesigningrequests/approval, approve signers clients.kraftlet.dev/<namespace>.<cluster>.
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
 pub(crate) struct KubectlClientArgs {
     /// The name of the client; with the name shop, its principal is User:CN=shop
     #[arg(value_parser = parse_client_name)]
     name: String,
-    /// The lifetime of the certificate; shorter if the CA expires earlier, or by the signer's limit
+    /// The lifetime of the certificate. It is shortened if the CA expires earlier, or if the signer has a lower limit
     #[arg(long, value_name = "TIME", default_value = "365d", value_parser = parse_client_lifetime)]
     lifetime: Duration,
     /// Sign with the CA in this Secret, for a cluster without the signer
@@ -75,11 +75,11 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlClientArgs) -> Result<(),
 /// The API server rejects a CertificateSigningRequest with a shorter one.
 fn parse_client_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = parse_lifetime(text).ok().filter(|lifetime| *lifetime >= Duration::from_mins(10));
-    lifetime.ok_or_else(|| "want a time from 10m to 3650d".to_owned())
+    lifetime.ok_or_else(|| "expected a duration from 10m to 3650d".to_owned())
 }
 
 fn parse_secret(text: &str) -> Result<(String, String), String> {
-    let (namespace, name) = text.split_once('/').ok_or("want NAMESPACE/NAME")?;
+    let (namespace, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
     Ok((namespace.to_owned(), name.to_owned()))
 }
 
@@ -87,7 +87,8 @@ fn parse_secret(text: &str) -> Result<(String, String), String> {
 fn terminal_refusal(flags: &str) -> CommandError {
     let arguments = kubectl_arguments(std::env::args_os().collect()).into_iter().flatten().skip(1);
     let line: String = arguments.map(|one| format!(" {}", ShellQuoted(&one.to_string_lossy()))).collect();
-    let message = "the manifest has a private key, and standard output is a terminal; want a pipe or a file";
+    let message = "the manifest contains a private key, and standard output is a terminal; redirect the output to a \
+                   pipe or a file";
     CommandError::new(Exit::Usage, Reason::OutputIsTerminal, message)
         .with_advice(&format!("kubectl kraftlet{line} | kubectl apply --server-side{flags} -f -"))
 }
@@ -99,7 +100,7 @@ async fn manifests(
 ) -> Result<(Zeroizing<String>, String), CommandError> {
     let (cluster, namespace) = (&session.cluster, session.api.namespace());
     let no_broker = || {
-        let message = format!("cluster {cluster} has no pod of a broker; want one to connect to");
+        let message = format!("cluster {cluster} has no broker pod to connect to");
         CommandError::new(Exit::Retryable, Reason::PodsMissing, message)
     };
     let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_broker)?).await?.cluster;

@@ -46,8 +46,8 @@ impl WantedCertificate<'_> {
     ) -> Result<SignedCertificate, CommandError> {
         let (api, cluster, requests) = (&session.api, &session.cluster, ApiResource::CERTIFICATE_SIGNING_REQUESTS);
         let trust = published_trust(session).await?.ok_or_else(|| {
-            let want = "want certificates from the signer, or the Secret of their CA with --ca-secret";
-            let message = format!("the signer has published no CA of cluster {cluster}; {want}");
+            let want = "use certificates from the signer, or specify the Secret of the cluster's CA with --ca-secret";
+            let message = format!("the signer has published no CA for cluster {cluster}; {want}");
             CommandError::new(Exit::ActionRequired, Reason::CaSecretMissing, message)
         })?;
         let csr_pem = pki::create_csr_with_names(self.key, self.name, &[]).map_err(signing_failure)?;

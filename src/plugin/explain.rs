@@ -28,8 +28,7 @@ To see the plan for the log directories, run the command in the pod:
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet explain
 
 Required permissions: list pods; get configmaps; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
-64 wrong settings or usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong settings or usage.")]
 pub(crate) struct KubectlExplainArgs {
     /// The pod, as NAME or pod/NAME
     #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]
@@ -63,7 +62,7 @@ async fn read_view(session: &ClusterSession, pod: &str) -> Result<PodPropertiesV
     let node = cluster.node(&facts).map_err(CommandError::invalid_input)?;
     let variable = IMAGE_PROFILE_VARIABLE;
     let image_profile = environment.get(variable).map_or(Ok(ImageProfile::Apache), |name| {
-        let unknown = |want: String| format!("{variable} of the pod is {name:?}; want {want}");
+        let unknown = |want: String| format!("{variable} of the pod is {name:?}, expected {want}");
         name.parse::<ImageProfile>()
             .map_err(|want| CommandError::new(Exit::Usage, Reason::EnvironmentInvalid, unknown(want)))
     })?;
@@ -86,10 +85,10 @@ impl PodPropertiesView {
         text.push_str(&init::render_ignored_lines(&self.lines, version));
         text.extend(self.warnings.iter().map(|warning| format!("\n{}\n", Severity::Warning.label(warning))));
         let pending = match &self.changed {
-            Ok(Some(keys)) if keys.is_empty() => "Kafka was started with these lines.".to_owned(),
+            Ok(Some(keys)) if keys.is_empty() => "Kafka was started with these properties.".to_owned(),
             Ok(Some(keys)) => {
                 let keys: Vec<&str> = keys.iter().map(BoundedText::as_str).collect();
-                format!("A restart is pending: Kafka was started with other values of {}.", keys.join(", "))
+                format!("A restart is pending: Kafka was started with different values for {}.", keys.join(", "))
             }
             Ok(None) => "A restart may be pending: the agent has not compared the settings yet.".to_owned(),
             Err(error) => format!("A restart may be pending: {error}."),

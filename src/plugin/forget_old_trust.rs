@@ -19,12 +19,13 @@ use crate::session::{
 #[command(after_help = "Example:
   kubectl kraftlet forget-old-trust --namespace prod --certificate node
 
-After a CA rotation, the nodes trust the old CA until it expires, because clients may still have its certificates. \
-Run this command when none has. Without a pod, it applies to all pods. A CA that a node still needs is kept. \
-The command warns about clients of other CAs than the nodes' own, and then continues: run it with --dry-run first.
-Required permissions: list pods; get and create pods/portforward. For the warnings: get configmaps, and the same as \
-here in the namespaces of clients.allow.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+After a CA rotation, the nodes trust the old CA until it expires, because clients may still have certificates that it \
+issued. Run this command when no client has such a certificate. If you name no pod, the command applies to all pods. A \
+CA that a node still needs is kept. The command warns about clients whose certificates are not from the nodes' own CA, \
+and then continues, so run it with --dry-run first.
+Required permissions: list pods; get and create pods/portforward. For the warnings: get configmaps, and the same \
+permissions in the namespaces of clients.allow.
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
 pub(crate) struct KubectlForgetOldTrustArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
@@ -48,7 +49,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlForgetOldTrustArgs) -> Re
             }
             Err(error) if args.dry_run => return Err(error),
             Err(error) => {
-                print_note(Severity::Warning.label(format_args!("the clients are not checked: {}", error.message())))
+                print_note(Severity::Warning.label(format_args!("the clients were not checked: {}", error.message())))
             }
         }
         if args.dry_run {

@@ -15,11 +15,11 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
   kubectl kraftlet log-level debug --namespace prod events-1
   kubectl kraftlet log-level info --namespace prod
 
-Without a pod, all agents of the cluster get the level. It applies until the agent restarts.
+If you name no pod, the level is set on all agents of the cluster. It applies until the agent restarts.
 Required permissions: list pods; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
 pub(crate) struct KubectlLogLevelArgs {
-    /// The least important messages in the log
+    /// The lowest level of messages to log
     #[arg(value_enum)]
     level: LogLevel,
     #[command(flatten)]

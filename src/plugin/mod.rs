@@ -69,15 +69,15 @@ pub struct KubectlCommandLine {
 enum KubectlCommand {
     /// Show the certificate in use on every TLS channel, the quorum, the status of each node, and conditions
     Status(KubectlStatusArgs),
-    /// Check the pods and their agents, and print a cause and a next command for each finding
+    /// Check the pods and their agents, and print the cause and the next command to run for each finding
     Doctor(KubectlDoctorArgs),
     /// Show the clients of the cluster with their certificates, and the handshakes that have failed
     Clients(KubectlClientsArgs),
-    /// Have the agents fetch, install, reload and verify their certificates now
+    /// Renew certificates now: the agents fetch, install, reload and verify them
     Renew(KubectlRenewArgs),
     /// Restart the pods one at a time, each when its node can stop safely
     Restart(KubectlRestartArgs),
-    /// Have all nodes refuse a certificate, and end its connections
+    /// Revoke a certificate on all nodes, and close its connections
     Revoke(KubectlRevokeArgs),
     /// Replace the CA of the cluster, for the nodes and for their clients
     RotateCa(KubectlRotateCaArgs),
@@ -89,11 +89,11 @@ enum KubectlCommand {
     Scale(KubectlScaleArgs),
     /// Move all replicas and votes away from the last pods of a StatefulSet, and leave them running
     Drain(KubectlDrainArgs),
-    /// Move replicas to the brokers that have less than their share, such as new ones
+    /// Move replicas to the brokers that have less than their share, such as new brokers
     Rebalance(KubectlRebalanceArgs),
     /// Check and finalize the features of a new Kafka release, or make the quorum dynamic
     Upgrade(KubectlUpgradeArgs),
-    /// Enlarge the disks of a cluster while it runs
+    /// Expand the disks of a running cluster
     Enlarge(KubectlEnlargeArgs),
     /// Stop all nodes of a cluster, and keep their disks
     Stop(KubectlStopArgs),
@@ -101,32 +101,32 @@ enum KubectlCommand {
     Start(KubectlStartArgs),
     /// Delete the PVCs, kraftlet's stored state and the CA of a cluster that is uninstalled
     Remove(KubectlRemoveArgs),
-    /// Check Kubernetes before the installation of kraftlet, or webhook and signer after it
+    /// Check Kubernetes before you install kraftlet, or the webhook and the signer afterwards
     Check(KubectlCheckArgs),
     /// Serve the status as a web page on this machine
     #[command(after_help = "Examples:
   kubectl kraftlet page --namespace prod
   kubectl kraftlet page --namespace prod --port 8080
 
-The command prints the address of the page, which has a secret token and works only on this machine. The \
-page is read-only. Press Ctrl-C to stop the command.
+The command prints the address of the page, which contains a secret token and works only on this machine. The page is \
+read-only. Press Ctrl-C to stop the command.
 Required permissions: list pods; get and create pods/portforward.")]
     Page {
-        /// The local port; 0 selects a free one
+        /// The local port; 0 selects a free port
         #[arg(long, default_value_t = 9645)]
         port: u16,
         #[command(flatten)]
         orders: OrdersPortArgs,
     },
-    /// Print every line of a pod's server.properties with its origin
+    /// Print every property in a pod's server.properties with its origin
     Explain(KubectlExplainArgs),
     /// Issue a certificate to a Kafka client, and print it as the manifest of a Secret
     Client(KubectlClientArgs),
     /// Print the settings for a running cluster without kraftlet, and show what they would change
     Adopt(KubectlAdoptArgs),
-    /// Have the agents remove the old CA from a truststore after a CA rotation
+    /// Remove the old CA from the nodes' truststores after a CA rotation
     ForgetOldTrust(KubectlForgetOldTrustArgs),
-    /// Change the log level of the agents while they run
+    /// Change the log level of running agents
     LogLevel(KubectlLogLevelArgs),
     /// Show what the signer issues to the pods of the cluster
     #[command(subcommand)]

@@ -22,18 +22,19 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
   kubectl kraftlet renew --namespace prod -l role=broker
   kubectl kraftlet renew --namespace prod --pod shop/web-5d9c7
 
-One pod renews first. When it is verified, all others renew at once. If it fails, they are skipped.
-Required permissions: list pods; get and create pods/portforward; with --pod of an application, get that pod and \
-its log, and forward its port.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+One pod renews first. When its certificate is verified, all other pods renew at once. If the first renewal fails, the \
+other pods are skipped.
+Required permissions: list pods; get and create pods/portforward; if --pod names an application's pod, get that pod \
+and its log, and forward its port.
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
 #[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod"]))]
 pub(crate) struct KubectlRenewArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
-    /// All nodes of the cluster, and no application
+    /// Renew all nodes of the cluster, but no applications
     #[arg(long)]
     all: bool,
-    /// This node, or this pod of an application; --namespace remains that of the cluster
+    /// Renew this node, or this pod of an application; --namespace is still the namespace of the cluster
     #[arg(long, value_name = "[NAMESPACE/]NAME", conflicts_with = "certificate")]
     pod: Option<String>,
     /// Renew only this certificate
@@ -45,7 +46,7 @@ pub(crate) struct KubectlRenewArgs {
     /// How long to wait for each pod
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_timeout)]
     timeout: Duration,
-    /// Renew all pods at once, so that no failure skips one
+    /// Renew all pods at once, so that no pod is skipped after a failure
     #[arg(long)]
     keep_going: bool,
     #[command(flatten)]
@@ -72,6 +73,6 @@ fn with_hint(error: CommandError) -> CommandError {
     if !matches!(error.reason(), Reason::ClusterNotFound | Reason::PodNotFound) {
         return error;
     }
-    let hint = "for an application, want --pod NAMESPACE/NAME, and the cluster's namespace in -n";
+    let hint = "for an application, use --pod NAMESPACE/NAME, and specify the cluster's namespace with -n";
     error.with_notes(vec![Severity::Note.label(hint)])
 }

@@ -43,26 +43,28 @@ use crate::{agent_api, on_call, session};
   kubectl kraftlet restart --namespace prod statefulset/events-broker
   kubectl kraftlet restart --namespace prod --dry-run        # print the order of the pods
 
-Without a pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A pod is evicted when all \
-other pods are ready, its agent reports that the node can stop safely, and it could be created again. Pods whose Kafka does not run go first, without these checks, unless init holds them. The next pod follows when the \
-new one is ready and reports a healthy quorum. The webhook also waits for minReadySeconds of the StatefulSet. \
-Kafka returns the partitions to their preferred leaders within five minutes. After Ctrl-C, the command prints how to continue. \
-A changed ConfigMap reaches the pods within about two minutes. --only-pending waits for that.
+If you name no pod, all pods restart. Brokers restart first, then controllers, and the leader of the quorum last. A \
+pod is evicted when all other pods are ready, its agent reports that the node can stop safely, and the pod can be \
+recreated. Pods in which Kafka is not running restart first, without these checks, unless init is blocking their \
+start. The next pod follows when the new pod is ready and reports a healthy quorum. The webhook also waits for \
+minReadySeconds of the StatefulSet. Kafka returns the partitions to their preferred leaders within five minutes. After \
+Ctrl-C, the command prints how to continue. A changed ConfigMap reaches the pods within about two minutes. \
+--only-pending waits for that.
 
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
-statefulsets and configmaps. With get statefulsets, configmaps and secrets, and create pods for a dry run, it checks more of what \
-the new pod needs.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+statefulsets and configmaps. If you may also get statefulsets, configmaps and secrets, and create pods (for a dry \
+run), the command checks more of what the new pod needs.
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
 pub(crate) struct KubectlRestartArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
-    /// Restart all pods, as without a selection
+    /// Restart all pods, which is the default if none are selected
     #[arg(long = "all", conflicts_with_all = ["names", "selector"])]
     _all: bool,
     /// Restart only pods that need it for new settings, a new certificate, or a changed StatefulSet with OnDelete
     #[arg(long)]
     only_pending: bool,
-    /// Restart only pods created until this time, to continue an interrupted restart
+    /// Restart only pods created up to this time, to continue an interrupted restart
     #[arg(long, value_name = "TIME")]
     created_until: Option<Timestamp>,
     /// How long to wait until a pod can stop, and then until the new pod is ready
@@ -320,7 +322,10 @@ impl RollingRestart<'_> {
             return error.into();
         }
         let delete = format!("kubectl delete pod {}{}", pod.name(), self.session.flags);
-        StepError::NotYet(format!("{}; its Kafka does not run, so you can run `{delete}`", error_chain(&error)))
+        StepError::NotYet(format!(
+            "{}; Kafka is not running in this pod, so you can run `{delete}`",
+            error_chain(&error)
+        ))
     }
 
     fn eviction_path(&self, pod: &ClusterPod) -> Result<ResourcePath, ApiError> {
@@ -357,7 +362,7 @@ impl RollingRestart<'_> {
         self.check_settings(pod).await?;
         if let Some(cause) = session::find_obstacle(&self.session.api, pod).await? {
             let accept = format!("annotate it with {ACCEPT_ANNOTATION}={}", Reason::DisruptionUnsafe);
-            let message = format!("it could not start again: {cause}. To restart it anyway, {accept}");
+            let message = format!("it would fail to restart: {cause}. To restart it anyway, {accept}");
             return Err(StopRefusal::NotReplaceable(Reason::DisruptionUnsafe, message));
         }
         self.check_may_stop(pod).await

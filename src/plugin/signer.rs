@@ -23,7 +23,7 @@ pub(crate) enum KubectlSignerCommand {
   kubectl kraftlet signer policy --namespace prod --cluster events
 
 Required permissions: list pods; get configmaps.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
     Policy {
         /// Output format
         #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
@@ -54,10 +54,11 @@ async fn published_policy(session: &ClusterSession) -> Result<ClusterSigningPoli
 fn table(cluster: &str, policy: &ClusterSigningPolicy) -> String {
     let ClusterSigningPolicy { max_leaf_lifetime_seconds, max_names, ca, allowed_names } = policy;
     let (subjects, own_names) = match ca {
-        CaOrigin::OfOneCluster => ("any", "those of the pod and of its Service, and the pod's addresses"),
-        CaOrigin::Brought => {
-            ("only those of \"other names\" (user-provided CA)", "the full names of the pod and of its Service")
-        }
+        CaOrigin::OfOneCluster => ("any", "the names of the pod and of its Service, and the pod's addresses"),
+        CaOrigin::Brought => (
+            "only the entries under \"other names\" (user-provided CA)",
+            "the full names of the pod and of its Service",
+        ),
     };
     let other_names = if allowed_names.is_empty() {
         format!("none in the installation's allowedNames, or in the annotation {ALLOWED_NAMES} of the CA's Secret")

@@ -27,9 +27,9 @@ use crate::workloads::ClusterPod;
   kubectl kraftlet status --namespace prod --cluster events --output json | jq '.nodes[].verdict'
 
 Required permissions: list pods; get and create pods/portforward; to detect missing pods also get and list \
-statefulsets; for the CA and the rights also get configmaps.
-Exit codes: 0 healthy, stopped, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a \
-node is unknown; 64 wrong usage.")]
+statefulsets; for the CA and the ACLs also get configmaps.
+Exit codes: 0 healthy, stopped, or only warnings; 1 a node is not healthy or a pod is missing; 2 the status of a node \
+is unknown; 64 wrong usage.")]
 pub(crate) struct KubectlStatusArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,
@@ -43,13 +43,13 @@ pub(crate) struct KubectlStatusArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum StatusFormat {
-    /// Tables for people
+    /// Human-readable tables
     Table,
-    /// The same, and the address, the machine and the agent's image of each pod
+    /// Tables that also show the address, the machine and the agent's image of each pod
     Wide,
-    /// JSON for programs
+    /// Machine-readable JSON
     Json,
-    /// The same fields as YAML
+    /// YAML with the same fields as the JSON output
     Yaml,
     /// Only pod/NAME of each pod; no agent is queried
     Name,
@@ -129,7 +129,7 @@ fn ca_table(cas: &CaSuccession) -> String {
 }
 
 fn show_stopped(session: &ClusterSession, format: OutputFormat) -> CommandOutput {
-    let ending: String = session.pods.iter().map(|pod| format!("{} has not ended yet\n", pod.name())).collect();
+    let ending: String = session.pods.iter().map(|pod| format!("{} has not terminated yet\n", pod.name())).collect();
     let text = || format!("cluster {} is stopped; {}\n{ending}", session.cluster, session.start_advice());
     format.render(text, || StatusView::of_stopped_cluster().json()).into()
 }

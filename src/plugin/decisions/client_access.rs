@@ -24,7 +24,7 @@ pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, Repor
             |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
         let found = Vec::from_iter(for_clients().map(describe)).join(", ");
         let name = &cluster.name;
-        let want = "want one with TLS and clientAuth: required";
+        let want = "expected a listener with TLS and clientAuth: required";
         let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
         ReportedError::new(Reason::ClientCertificatesIgnored, message)
     })
@@ -139,24 +139,27 @@ pub(crate) fn validity_note(chain: &[Certificate], trusted: &[Certificate]) -> S
 pub(crate) fn access_note(cluster: &Cluster, listener: &Listener, name: &str) -> String {
     let principal = format!("User:CN={name}");
     if listener.security_protocol.has_sasl() {
-        let needs = "needs a login too, which determines the principal";
+        let needs = "also needs SASL credentials, which determine the principal";
         return format!("Listener {} {needs}: add sasl.mechanism and sasl.jaas.config.", listener.name);
     }
     if !listener.allows_super_users && super_users(cluster).contains(&principal) {
         return format!("Listener {} has no super users: the principal is User:unprivileged:CN={name}.", listener.name);
     }
     if demoted_principals(cluster, listener, &broker_lines(cluster)).contains(&principal) {
-        return format!("Listener {} trusts further CAs: the principal is User:unprivileged:CN={name}.", listener.name);
+        return format!(
+            "Listener {} trusts additional CAs: the principal is User:unprivileged:CN={name}.",
+            listener.name
+        );
     }
     if cluster.authorizer == Authorizer::None || super_users(cluster).contains(&principal) {
-        return format!("The principal {principal} may do everything.");
+        return format!("The principal {principal} is allowed to do everything.");
     }
     if cluster.rights.entries.keys().any(|right| right.principal == principal) {
-        return format!("The principal {principal} has the rights of its entry in clients.allow.");
+        return format!("The principal {principal} has the permissions of its entry in clients.allow.");
     }
     format!(
-        "The principal {principal} needs ACLs. For example for a topic orders, add to clients.allow in the settings:\n  \
-         - {{principal: \"{principal}\", produce: [orders], consume: [orders], groups: [{name}]}}"
+        "The principal {principal} needs ACLs. For example, for a topic named orders, add to clients.allow in the \
+         settings:\n  - {{principal: \"{principal}\", produce: [orders], consume: [orders], groups: [{name}]}}"
     )
 }
 
@@ -186,13 +189,17 @@ mod tests {
             let note = access_note(&cluster, certificate_listener(&cluster).unwrap(), "shop");
             assert!(note.starts_with(want), "{note}");
         };
-        check("", "", "The principal User:CN=shop needs ACLs. For example for a topic orders, add to clients.allow");
+        check(
+            "",
+            "",
+            "The principal User:CN=shop needs ACLs. For example, for a topic named orders, add to clients.allow",
+        );
         let entry = "clients: {allow: [{principal: 'User:CN=shop', produce: [orders]}]}\n";
-        check("", entry, "The principal User:CN=shop has the rights of its entry");
-        check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop may do everything.");
-        check("", "authorizer: none\n", "The principal User:CN=shop may do everything.");
+        check("", entry, "The principal User:CN=shop has the permissions of its entry");
+        check("", "superUsers: ['User:CN=shop']\n", "The principal User:CN=shop is allowed to do everything.");
+        check("", "authorizer: none\n", "The principal User:CN=shop is allowed to do everything.");
         let sasl = ", securityProtocol: SASL_SSL, saslMechanisms: [SCRAM-SHA-512], clientAuth: required";
-        check(sasl, "", "Listener CLIENT needs a login too, ");
+        check(sasl, "", "Listener CLIENT also needs SASL credentials, ");
     }
 
     #[test]
@@ -202,7 +209,7 @@ mod tests {
             (", clientAuth: none", "CLIENT (SSL, clientAuth: none)"),
         ] {
             let error = certificate_listener(&cluster(listener, "")).unwrap_err();
-            let want = "want one with TLS and clientAuth: required";
+            let want = "expected a listener with TLS and clientAuth: required";
             let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
             assert_eq!((error.reason().name(), error.to_string()), ("ClientCertificatesIgnored", want));
         }

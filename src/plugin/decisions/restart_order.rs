@@ -62,8 +62,8 @@ pub(crate) fn check_not_held(pod: &ClusterPod) -> Result<(), String> {
     }
     let (name, state) = (pod.name(), pod.status.not_running_reason());
     Err(format!(
-        "init holds {name}, and a new pod would forget why: {state}; the log of its container {INIT_CONTAINER} has the \
-         way out"
+        "init is blocking the start of {name}, and a new pod would lose the reason: {state}; see the log of its \
+         container {INIT_CONTAINER} for the next step"
     ))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn pending_restarts(names: &BTreeSet<String>, found: &[ObservedPod]) 
         if is_restart_pending(snapshot) {
             pending.insert(name.to_owned());
         } else if snapshot.restart_pending.is_none() && snapshot.agent.mode != AgentMode::Attached {
-            let message = "has not yet compared the settings with those that Kafka was started with";
+            let message = "has not yet compared the current settings with the settings that Kafka was started with";
             return Err(format!("the agent of {name} {message}"));
         }
     }
@@ -95,7 +95,7 @@ pub(crate) fn check_settings_arrived(pod: &ClusterPod, config_map: &Value, now: 
     };
     if now < system_time(changed_at) + MAX_SETTINGS_DELAY {
         let name = pod.name();
-        return Err(format!("the settings were changed at {changed_at}, and need up to two minutes to reach {name}"));
+        return Err(format!("the settings were changed at {changed_at}, and take up to two minutes to reach {name}"));
     }
     Ok(())
 }
@@ -310,7 +310,8 @@ mod tests {
         assert_eq!(got.iter().map(String::as_str).collect::<Vec<_>>(), ["events-1", "events-2"]);
         // Settings that were not compared yet may have changed.
         all[0].status.as_mut().unwrap().set_changed_keys(None);
-        let want = "the agent of events-0 has not yet compared the settings with those that Kafka was started with";
+        let want = "the agent of events-0 has not yet compared the current settings with the settings that Kafka was \
+                    started with";
         assert_eq!(pending_restarts(&names, &all), Err(want.to_owned()));
         all[0].status.as_mut().unwrap().agent.mode = AgentMode::Attached;
         assert_eq!(pending_restarts(&names, &all), Ok(got));
@@ -320,7 +321,7 @@ mod tests {
 
     #[test]
     fn refused_settings_are_reported_as_a_condition() {
-        let refused = "this pod cannot start again with its present settings: no pool has node 7";
+        let refused = "this pod cannot start again with its current settings: no pool has node 7";
         for (reasons, want) in [
             (vec![], None),
             (vec![("SourceNotRenewed", "the leaf is old")], None),
@@ -346,7 +347,7 @@ mod tests {
 
     #[test]
     fn restart_waits_until_missing_pods_are_known() {
-        let missing = "StatefulSet events has 2 pods; want 3".to_owned();
+        let missing = "StatefulSet events has 2 pods, expected 3".to_owned();
         assert_eq!(check_missing(Ok(Vec::new())), Ok(()));
         assert_eq!(check_missing(Ok(vec![missing.clone()])), Err(missing));
         assert_eq!(check_missing(Err(ApiError::from_response(403, b"no"))), Ok(()));

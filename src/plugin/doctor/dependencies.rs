@@ -82,7 +82,7 @@ pub(super) async fn check_formed_mark(
     match state::with_stored_identity(&session.api, cluster.clone()).await {
         Ok(cluster) if cluster.is_formed() == Ok(true) || cluster.is_single_node() => {}
         Ok(cluster) => report.all.extend(doctor::check_unmarked_cluster(cluster.has_own_id, snapshots)),
-        Err(error) => report.add_unchecked(format_args!("the record of the cluster: {}", error_chain(&error))),
+        Err(error) => report.add_unchecked(format_args!("the stored state of the cluster: {}", error_chain(&error))),
     }
 }
 
@@ -92,9 +92,9 @@ pub(super) async fn check_services(session: &ClusterSession, settings: &ClusterS
     match check::check_services(&session.api, settings.values().any(needs_signer), &mut services).await {
         Ok(()) => {}
         Err(error) if error.is_forbidden() => {
-            report.add_unchecked("webhook and signer: no permission for kubectl kraftlet check");
+            report.add_unchecked("the webhook and the signer: no permission for kubectl kraftlet check");
         }
-        Err(error) => report.add_unchecked(format_args!("webhook and signer: {}", error_chain(&error))),
+        Err(error) => report.add_unchecked(format_args!("the webhook and the signer: {}", error_chain(&error))),
     }
     report.check_count += services.check_count;
     report.unchecked.extend(services.unchecked);

@@ -34,18 +34,18 @@ use crate::session::{ClusterArgs, ClusterSession, CommandAccess, MAX_CONCURRENT_
   kubectl kraftlet doctor --all-namespaces
   kubectl kraftlet doctor --namespace prod --output json | jq '.findings[0]'
 
-The output begins with the partitions that clients cannot use. \
-Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes \
-first, and a cause before its symptoms. The command compares each node with its peers, and also checks machines, \
-settings, webhook and signer. It changes nothing; to test the webhook, it sends a ConfigMap, a pod and an eviction as \
-dry runs. To check the files and disks of one node, run the command in its pod:
+The output begins with the partitions that clients cannot use. Each finding has a cause, its evidence and a command \
+that is safe to run. The most severe finding comes first, and a cause before its symptoms. The command compares each \
+node with its peers, and also checks the machines, the settings, the webhook and the signer. It changes nothing; to \
+test the webhook, it sends a ConfigMap, a pod and an eviction as dry runs. To check the files and disks of one node, \
+run the command in its pod:
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet doctor
 
-Required permissions: list pods; get and create pods/portforward; get statefulsets. Without the following, a check \
-is left out: get pods/log, configmaps, secrets, namespaces, claims, volumes and nodes; list events, nodes and \
-statefulsets; create pods and pods/eviction; the permissions of kubectl kraftlet check.
-Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
-2 something could not be checked; 64 wrong usage.")]
+Required permissions: list pods; get and create pods/portforward; get statefulsets. Some checks are skipped without \
+these permissions: get pods/log, configmaps, secrets, namespaces, PVCs, PersistentVolumes and nodes; list events, \
+nodes and statefulsets; create pods and pods/eviction; the permissions of kubectl kraftlet check.
+Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; 2 something could not be checked; 64 wrong \
+usage.")]
 pub(crate) struct KubectlDoctorArgs {
     /// Check each cluster in all namespaces
     #[arg(short = 'A', long)]

@@ -30,7 +30,7 @@ pub(super) async fn check_next_stop(session: &ClusterSession, report: &mut Docto
         let finding = match session::find_obstacle(api, pod).await {
             // A policy may refuse the pod only because a person sends it.
             Ok(Some(cause)) => {
-                Some(object.warning(Reason::RestartBlocked, format_args!("it would not start again: {cause}")))
+                Some(object.warning(Reason::RestartBlocked, format_args!("it would fail to restart: {cause}")))
             }
             Ok(None) => {
                 unchecked_eviction(api, pod).await.map(|refusal| object.warning(Reason::DisruptionUnchecked, refusal))
@@ -69,7 +69,7 @@ async fn check_guard(api: &ApiClient, report: &mut DoctorReport) {
         Ok(configuration) if !has_named(list(Some(&configuration), "webhooks"), GUARD_WEBHOOK) => {}
         Ok(_) if guard.is_none() => {
             let object = CheckedObject::new(DoctorArea::Installation, format_args!("namespace {name}"));
-            let cause = format_args!("the webhook has not set its label, so {advice}");
+            let cause = format_args!("the webhook has not labelled the namespace, so {advice}");
             report.add_check([object.warning(Reason::DisruptionUnchecked, cause)]);
         }
         Ok(_) | Err(_) => report.notes.push(BoundedText::new(advice)),
