@@ -55,11 +55,8 @@ pub fn ca_expiry(
 /// The condition about the first of these CAs that ends, if it is time to report it.
 pub fn first_ca_expiry(cas: Vec<&Certificate>, location: CaLocation, now: SystemTime) -> Option<HealthCondition> {
     let ca = cas.into_iter().filter(|ca| is_ending(ca, now)).min_by_key(|ca| ca.not_after())?;
-    let (reason, verb) = if ca.not_after() < now {
-        (Reason::CaExpired, "has expired")
-    } else {
-        (Reason::CertificateExpiresSoon, "expires")
-    };
+    let (reason, verb) =
+        if ca.not_after() < now { (Reason::CaExpired, "expired") } else { (Reason::CertificateExpiresSoon, "expires") };
     let subject = ca.subject();
     let message =
         format!("the CA {subject:.200} {verb} at {}; {}", pki::timestamp(ca.not_after()), location.advice(ca));
@@ -97,10 +94,10 @@ impl CaLocation {
         let step = match self {
             Self::Signer if signer_ca_stem(ca.subject()).is_some() => "find out why the signer has not replaced it",
             Self::Signer => "put a new CA into the signer's Secret",
-            Self::OtherPodSigner => "give the signer of the pod certificates a new CA",
-            Self::CertManager => "give cert-manager's issuer a new CA",
+            Self::OtherPodSigner => "configure a new CA in the signer that issues the pod certificates",
+            Self::CertManager => "configure a new CA in the cert-manager issuer",
             Self::LocalFolder => "put a new CA into the folder of localCa",
-            Self::Files => "replace the files with a certificate of a new CA",
+            Self::Files => "replace the files with a certificate from a new CA",
         };
         format!("{step}: docs/how-to/own-ca.md#replace-a-ca-that-expires")
     }

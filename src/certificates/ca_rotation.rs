@@ -289,7 +289,7 @@ impl CaRotationStep {
             Self::InstallTrust(_) => TaskResult::TruststoreFirst,
             Self::Wait(wait) => TaskResult::PeersNotReady(wait.error()),
             Self::FetchLeaf => {
-                let message = "the source has changed its CA since it issued the fetched leaf";
+                let message = "the source has changed its CA since it issued the fetched certificate";
                 TaskResult::LeafOutdated(RenewalError::new(Reason::SourceCaChanged, message))
             }
             Self::Settled | Self::InstallLeaf | Self::RemoveAnchors(_) => TaskResult::PeersReady,
@@ -313,7 +313,7 @@ impl CaRotationCondition {
             }
             CaRotationStage::RestartNeededForLeaf => (
                 Reason::RestartNeededForLeaf,
-                format!("Kafka has to be restarted before its raft client uses a leaf of the new CA: {names}"),
+                format!("Kafka has to be restarted before its raft client uses a certificate from the new CA: {names}"),
             ),
             CaRotationStage::OldCaKeptForClients => (
                 Reason::OldCaRetained,
@@ -321,7 +321,7 @@ impl CaRotationCondition {
             ),
             CaRotationStage::TooManyTrustAnchors => (
                 Reason::TrustAnchorLimitExceeded,
-                format!("the old and new trust anchors together are more than {MAX_ANCHORS}"),
+                format!("the old and new trust anchors together exceed the limit of {MAX_ANCHORS}"),
             ),
         };
         RenewalError::new(reason, message)

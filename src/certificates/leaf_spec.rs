@@ -63,20 +63,20 @@ impl LeafSpec {
         let length = common_name.chars().count();
         if !(1..=MAX_COMMON_NAME).contains(&length) {
             let (start, most) = (common_name.chars().take(80).collect::<String>(), MAX_COMMON_NAME);
-            let message = format!("common name {start:?} has {length} characters; want 1 to {most}");
+            let message = format!("common name {start:?} has {length} characters, expected 1 to {most}");
             return Err(ReportedError::new(Reason::CommonNameLengthOutOfRange, message));
         }
         if !(MIN_LIFETIME..=MAX_LIFETIME).contains(&lifetime) {
             // Too short to be renewed in time, or longer than the lifetime of a CA of kraftlet.
             let [found, least, most] = [lifetime, MIN_LIFETIME, MAX_LIFETIME].map(|time| time.as_secs());
-            let message = format!("certificate lifetime of {found} s; want {least} s to {most} s");
+            let message = format!("the certificate lifetime is {found} s, expected {least} s to {most} s");
             return Err(ReportedError::new(Reason::CertificateLifetimeOutOfRange, message));
         }
         let mut known = BTreeSet::new();
         let hosts: Vec<Host> = hosts.into_iter().filter(|host| known.insert(host.clone())).collect();
         if hosts.is_empty() {
             // Peers reject a leaf without host names.
-            let message = "no host names for the certificate; want at least one advertised name";
+            let message = "the certificate has no host names, expected at least one advertised name";
             return Err(ReportedError::new(Reason::CertificateHostsMissing, message));
         }
         let common_name = common_name.to_owned();
@@ -218,20 +218,20 @@ mod tests {
             let error = LeafSpec::new(common_name, hosts(names), KeyAlgorithm::default(), lifetime).unwrap_err();
             assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
-        check("", &["a"], DAY, "CommonNameLengthOutOfRange", "common name \"\" has 0 characters; want 1 to 64");
+        check("", &["a"], DAY, "CommonNameLengthOutOfRange", "common name \"\" has 0 characters, expected 1 to 64");
         check(
             "a",
             &[],
             DAY,
             "CertificateHostsMissing",
-            "no host names for the certificate; want at least one advertised name",
+            "the certificate has no host names, expected at least one advertised name",
         );
         check(
             "a",
             &["a"],
             DAY * 3651,
             "CertificateLifetimeOutOfRange",
-            "certificate lifetime of 315446400 s; want 60 s to 315360000 s",
+            "the certificate lifetime is 315446400 s, expected 60 s to 315360000 s",
         );
     }
 }

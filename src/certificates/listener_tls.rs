@@ -64,13 +64,13 @@ impl ListenerTls {
             let finding = if self.is_between_nodes { Finding::refusal } else { Finding::warning };
             return Some(finding(
                 Reason::TlsAlgorithmsUnusable,
-                format!("listener {name} can make no handshake: {defect}"),
+                format!("listener {name} cannot complete any TLS handshake: {defect}"),
             ));
         }
         (!algorithms.allow_agent(key)).then(|| {
             let message = format!(
-                "the agent cannot connect to listener {name} with its ssl.cipher.suites and ssl.enabled.protocols; want \
-                 TLSv1.3, or an ECDHE suite with AES-GCM or ChaCha20 and a key that is not on P-521"
+                "the agent cannot connect to listener {name} with its ssl.cipher.suites and ssl.enabled.protocols: \
+                 enable TLSv1.3, or use an ECDHE suite with AES-GCM or ChaCha20 and a key that is not on P-521"
             );
             Finding::warning(Reason::TlsAlgorithmsUnusable, message)
         })
@@ -94,23 +94,23 @@ impl TlsAlgorithms {
     /// Why Java can make no handshake with this key.
     fn defect(&self, key: &KeyKind, is_client_too: bool) -> Option<String> {
         if !self.context.is_empty() && !CONTEXTS.iter().any(|known| known.eq_ignore_ascii_case(&self.context)) {
-            return Some(format!("ssl.protocol is {}; want TLSv1.3 or TLSv1.2", quoted(&self.context)));
+            return Some(format!("ssl.protocol is {}, expected TLSv1.3 or TLSv1.2", quoted(&self.context)));
         }
         if let Some(unknown) = self.protocols.iter().find(|name| !PROTOCOLS.contains(&name.as_str())) {
-            return Some(format!("ssl.enabled.protocols has {}; want TLSv1.3 or TLSv1.2", quoted(unknown)));
+            return Some(format!("ssl.enabled.protocols has {}, expected TLSv1.3 or TLSv1.2", quoted(unknown)));
         }
         if let Some(unknown) = self.cipher_suites.iter().find(|name| !is_known_suite(name)) {
-            let want = "want names such as TLS_AES_256_GCM_SHA384";
-            return Some(format!("ssl.cipher.suites has {}, which Java does not know; {want}", quoted(unknown)));
+            let want = "expected names such as TLS_AES_256_GCM_SHA384";
+            return Some(format!("ssl.cipher.suites has {}, which Java does not recognize, {want}", quoted(unknown)));
         }
         if !self.enables("TLSv1.3") && !self.enables("TLSv1.2") {
             return Some(
-                "ssl.enabled.protocols has only versions that Java disables; want TLSv1.3 or TLSv1.2".to_owned(),
+                "ssl.enabled.protocols has only versions that Java disables, expected TLSv1.3 or TLSv1.2".to_owned(),
             );
         }
         if is_client_too && !self.has_suites_for_clients() {
             return Some(format!(
-                "ssl.protocol is {}, which is below the enabled protocols; want TLSv1.3",
+                "ssl.protocol is {}, which is below the enabled protocols, expected TLSv1.3",
                 self.context
             ));
         }
@@ -123,7 +123,7 @@ impl TlsAlgorithms {
             Some(_) | None => "TLS_AES_256_GCM_SHA384".to_owned(),
         };
         Some(format!(
-            "ssl.cipher.suites has no suite for the enabled protocols and the key, which is {key}; want one such as \
+            "ssl.cipher.suites has no suite for the enabled protocols and the key ({key}): add a suite such as \
              {example}"
         ))
     }
@@ -252,15 +252,15 @@ mod tests {
         };
         check("", KeyKind::EcdsaP521, "none");
         check(RSA_SUITE, RSA, "none");
-        let no_suite = "true listener INTERNAL can make no handshake: ssl.cipher.suites has no suite for the enabled \
-                        protocols and the key, which is ECDSA on P-256; want one such as TLS_ECDHE_ECDSA_WITH_AES_256";
+        let no_suite = "true listener INTERNAL cannot complete any TLS handshake: ssl.cipher.suites has no suite for \
+            the enabled protocols and the key (ECDSA on P-256): add a suite such as TLS_ECDHE_ECDSA_WITH_AES_256";
         check(RSA_SUITE, KeyKind::EcdsaP256, no_suite);
         let with_tls_13 = format!("{RSA_SUITE},TLS_AES_128_GCM_SHA256");
         check(&with_tls_13, KeyKind::EcdsaP256, "none");
         check(&format!("{with_tls_13} ssl.enabled.protocols=TLSv1.2"), KeyKind::EcdsaP256, no_suite);
         check(&format!("{RSA_SUITE} ssl.enabled.protocols=TLSv1.3"), RSA, "such as TLS_AES_256_GCM_SHA384");
         check(&format!("{RSA_SUITE},SSL_RSA_WITH_3DES_EDE_CBC_SHA"), RSA, "none");
-        check(&format!("{RSA_SUITE},ECDHE-RSA-AES128-GCM-SHA256"), RSA, "which Java does not know");
+        check(&format!("{RSA_SUITE},ECDHE-RSA-AES128-GCM-SHA256"), RSA, "which Java does not recognize");
         check("ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1", RSA, "none");
         check("ssl.enabled.protocols=TLSv1.1", RSA, "only versions that Java disables");
         check("ssl.enabled.protocols=TLS1.2", RSA, "ssl.enabled.protocols has \"TLS1.2\"");

@@ -66,16 +66,16 @@ fn anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBundle) -
     let issuer = bundle.leaf().issuer().replace(char::is_control, " ");
     let name = &certificate.name;
     let want = if certificate.is_from_signer() {
-        "the annotation kraftlet.dev/anchors=issuer on the Secret of your CA, and then kubectl kraftlet rotate-ca"
+        "set the annotation kraftlet.dev/anchors=issuer on your CA's Secret, then run kubectl kraftlet rotate-ca"
             .to_owned()
     } else if matches!(certificate.source, ConfiguredSource::LocalCa(_)) {
-        "only the issuer in ca.crt".to_owned()
+        "put only the issuer in ca.crt".to_owned()
     } else {
-        format!("the issuer, and no CA above it, in the files of certificates.{name}.trust")
+        format!("put the issuer, and no CA above it, in the files of certificates.{name}.trust")
     };
     let message = format!(
         "certificate {name}: trust anchor {anchor} is above the nodes' issuer {issuer}, so every CA below it can issue \
-         a node; want {want}"
+         node certificates: {want}"
     );
     Some(Finding::warning(Reason::TrustAnchorAboveIssuer, message))
 }
@@ -87,8 +87,8 @@ fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBun
     }
     let anchor = bundle.anchors().iter().find(|anchor| !bundle.leaf().names_as_issuer(anchor))?;
     let message = format!(
-        "certificate {}: the nodes trust {}, which is not their issuer, so that CA can issue a super user; want it only \
-         during a CA rotation, or on a listener with allowSuperUsers: false",
+        "certificate {}: the nodes trust {}, which is not their issuer, so that CA can issue certificates for super \
+         users: trust it only during a CA rotation, or on a listener with allowSuperUsers: false",
         certificate.name,
         subject_or_fingerprint(anchor)
     );
@@ -97,8 +97,8 @@ fn added_anchor_warning(certificate: &CertificateConfig, bundle: &CertificateBun
 
 fn listener_warning(listener: &Listener, anchor: &Certificate) -> Finding {
     let message = format!(
-        "listener {} trusts {}, which the nodes do not trust, so that CA can issue a super user; want allowSuperUsers: \
-         false on the listener",
+        "listener {} trusts {}, which the nodes do not trust, so that CA can issue certificates for super users: set \
+         allowSuperUsers: false on the listener",
         listener.name,
         subject_or_fingerprint(anchor)
     );

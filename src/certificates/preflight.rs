@@ -39,13 +39,13 @@ fn key_finding(kind: &KeyKind) -> Option<Finding> {
     if kind.is_weak() {
         // TLS libraries reject such a key, including kraftlet's own probes.
         let wanted = format!("RSA of at least {} bits or ECDSA on P-256, P-384 or P-521", KeyKind::MIN_RSA_BITS);
-        let message = format!("the key is {kind}, which is too weak; want {wanted}");
+        let message = format!("the key is {kind}, which is too weak, expected {wanted}");
         return Some(Finding::refusal(Reason::KeyTooWeak, message));
     }
     (!kind.is_supported_by_kafka()).then(|| {
         // Kafka exits with a misleading `Invalid RSA private key`.
         let wanted = "ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits, which Kafka can serve";
-        Finding::refusal(Reason::KeyAlgorithmUnsupported, format!("the key is {kind}; want {wanted}"))
+        Finding::refusal(Reason::KeyAlgorithmUnsupported, format!("the key is {kind}, expected {wanted}"))
     })
 }
 
@@ -65,11 +65,11 @@ fn wrong_leaf_finding(bundle: &CertificateBundle) -> Option<Finding> {
     let name = fingerprint_and_subject(leaf);
     if leaf.is_ca() {
         // With it a pod could issue certificates for any node of the cluster.
-        return Some(Finding::refusal(Reason::LeafIsCa, format!("leaf {name} is a CA certificate")));
+        return Some(Finding::refusal(Reason::LeafIsCa, format!("certificate {name} is a CA certificate")));
     }
     // Kafka loads such a pair without an error. Brokers then exit with `Invalid CertificateVerify signature`;
     // controllers start and fail in every handshake.
-    (!has_key).then(|| Finding::refusal(Reason::KeyMismatch, format!("the key does not belong to leaf {name}")))
+    (!has_key).then(|| Finding::refusal(Reason::KeyMismatch, format!("the key does not belong to certificate {name}")))
 }
 
 fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findings: &mut Vec<Finding>) {
@@ -79,19 +79,19 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             ExtendedKeyUsage::ServerAuth => Reason::ServerAuthMissing,
             ExtendedKeyUsage::ClientAuth => Reason::ClientAuthMissing,
         };
-        let message = format!("the extended key usage of leaf {name} does not name {usage}");
+        let message = format!("the extended key usage of certificate {name} does not include {usage}");
         findings.push(Finding::refusal(reason, message));
     }
     if !leaf.allows_digital_signature() {
         // Java rejects handshakes with such a leaf.
-        let message = format!("the key usage of leaf {name} does not allow digitalSignature");
+        let message = format!("the key usage of certificate {name} does not allow digitalSignature");
         findings.push(Finding::refusal(Reason::DigitalSignatureNotAllowed, message));
     }
     for host in requirements.hosts.iter().filter(|host| !host.is_covered_by(leaf)) {
         // Peers and clients reject the leaf under this host name, and the node does not become ready.
         let names = leaf.host_names();
         let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };
-        let message = format!("leaf {name} does not cover host {host}; it has {names}");
+        let message = format!("certificate {name} does not cover host {host}; it has {names}");
         findings.push(Finding::refusal(Reason::HostNotCovered, message));
     }
     let principal = format!("User:{}", leaf.subject());
@@ -102,7 +102,7 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
             let super_users = super_users.iter().map(String::as_str).collect::<Vec<_>>().join(";");
             let super_users = named("other principals", super_users);
             let message = if principal == "User:" {
-                format!("leaf {name} has no subject; want a commonName, because super.users has {super_users}")
+                format!("certificate {name} has no subject: set a commonName, because super.users has {super_users}")
             } else {
                 format!("principal {principal} is not a super user; super.users has {super_users}")
             };
@@ -111,8 +111,9 @@ fn check_leaf(leaf: &Certificate, requirements: &CertificateRequirements, findin
         PrincipalAuthorization::MappedExcept(_, super_users) if super_users.contains(&principal) => {}
         PrincipalAuthorization::MappedBy(key) | PrincipalAuthorization::MappedExcept(key, _) => {
             let name = fingerprint_and_subject(leaf);
-            let message =
-                format!("{key} maps leaf {name} to another principal; kraftlet does not check that it is a super user");
+            let message = format!(
+                "{key} maps certificate {name} to another principal; kraftlet does not check that it is a super user"
+            );
             findings.push(Finding::warning(Reason::PrincipalNotChecked, message));
         }
         PrincipalAuthorization::SuperUsers(_) | PrincipalAuthorization::NotChecked => {}
@@ -137,18 +138,18 @@ fn check_certificates(
         let subject = subject_or_fingerprint(certificate);
         if let Some(hash) = weak_signature(certificate) {
             // Current TLS libraries reject such a signature, and Java rejects MD5 in all cases.
-            let message = format!("certificate {subject} is signed with {hash}; want SHA-256 or better");
+            let message = format!("certificate {subject} is signed with {hash}, expected SHA-256 or better");
             findings.push(Finding::refusal(Reason::SignatureWeak, message));
         }
         if now < certificate.not_before() {
             // A broker exits with `CertificateNotYetValidException`. Often the clock of the machine is wrong.
             let (not_before, now) = (timestamp(certificate.not_before()), timestamp(now));
-            let message = format!("certificate {subject} is not valid before {not_before}; it is {now} now");
+            let message = format!("certificate {subject} is not valid before {not_before}; the current time is {now}");
             findings.push(Finding::refusal(Reason::CertificateNotYetValid, message));
         } else if certificate.not_after() < now {
             // A broker exits with `CertificateExpiredException`. A controller starts, but no peer can connect to it.
             let (not_after, now) = (timestamp(certificate.not_after()), timestamp(now));
-            let message = format!("certificate {subject} expired at {not_after}; it is {now} now");
+            let message = format!("certificate {subject} expired at {not_after}; the current time is {now}");
             findings.push(Finding::refusal(Reason::CertificateExpired, message));
         } else if certificate == bundle.leaf() && expiry_warning_at(certificate) <= now {
             findings.push(expiry_warning(certificate));
@@ -191,8 +192,8 @@ mod tests {
     use crate::pki::{PrivateKey, testing};
 
     const SECOND: Duration = Duration::from_secs(1);
-    const NO_ANCHORS: &str = "TrustAnchorsMissing: no trust anchors; want a CA certificate in ca.crt, or in a file that \
-                              the setting certificates.<name>.trust lists";
+    const NO_ANCHORS: &str = "TrustAnchorsMissing: there are no trust anchors: put a CA certificate in ca.crt, or in a \
+        file listed in the setting certificates.<name>.trust";
 
     fn requirements() -> CertificateRequirements {
         CertificateRequirements {
@@ -261,16 +262,16 @@ mod tests {
             let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/keys");
             PrivateKey::from_pem(&std::fs::read(format!("{folder}/{name}.pkcs8.pem")).unwrap()).unwrap()
         };
-        let mismatch = "KeyMismatch: the key does not belong to leaf <leaf> (CN=node)";
+        let mismatch = "KeyMismatch: the key does not belong to certificate <leaf> (CN=node)";
         check(&with_key(root.private_key()), &[mismatch]);
         check(&with_key(fixture("rsa2048")), &[mismatch]);
-        let ed25519 = "KeyAlgorithmUnsupported: the key is Ed25519; want ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits, \
-                       which Kafka can serve";
+        let ed25519 = "KeyAlgorithmUnsupported: the key is Ed25519, expected ECDSA on P-256, P-384 or P-521, or RSA of \
+            2048 to 8192 bits, which Kafka can serve";
         check(&with_key(fixture("ed25519")), &[ed25519, mismatch]);
         let too_weak = |kind| {
             format!(
-                "KeyTooWeak: the key is {kind}, which is too weak; want RSA of at least 2048 bits or ECDSA on P-256, \
-                 P-384 or P-521"
+                "KeyTooWeak: the key is {kind}, which is too weak, expected RSA of at least 2048 bits or ECDSA on \
+                 P-256, P-384 or P-521"
             )
         };
         check(&with_key(fixture("rsa1024")), &[&too_weak("RSA of 1024 bits"), mismatch]);
@@ -287,8 +288,8 @@ mod tests {
         let other = testing::root("other");
         let out_of_order = |position, subject, wanted| {
             format!(
-                "ChainOutOfOrder: the chain is not in order: certificate {position} (\"CN={subject}\") is not the issuer \
-                 of the one before it, which names \"CN={wanted}\""
+                "ChainOutOfOrder: the chain is not in order: certificate {position} (\"CN={subject}\") is not the \
+                 issuer of the previous certificate, which was issued by \"CN={wanted}\""
             )
         };
         check(
@@ -311,12 +312,13 @@ mod tests {
         let (other, namesake) = (testing::root("other"), testing::root("root"));
         check(
             &bundle(&leaf, &[&middle, &root], &[&other]),
-            &["IssuerNotTrusted: the truststore does not trust leaf <leaf> (CN=node): its chain ends at root CN=root"],
+            &["IssuerNotTrusted: the truststore does not trust certificate <leaf> (CN=node): its chain ends at root \
+                CN=root"],
         );
         check(
             &bundle(&leaf, &[&middle], &[&namesake]),
-            &["ChainSignatureInvalid: leaf <leaf> (CN=node) does not verify against the truststore: the signature of \
-               \"CN=middle\" is not by the key of \"CN=root\""],
+            &["ChainSignatureInvalid: certificate <leaf> (CN=node) does not verify against the truststore: the \
+                signature of \"CN=middle\" was not made with the key of \"CN=root\""],
         );
         check(&bundle(&leaf, &[&middle], &[]), &[NO_ANCHORS]);
     }
@@ -330,20 +332,19 @@ mod tests {
         check(&dates(now, now + testing::days(4)), &[]);
         check(
             &dates(now + SECOND, now + testing::days(4)),
-            &[
-                "CertificateNotYetValid: certificate CN=node is not valid before 2026-11-23T12:00:01Z; it is 2026-11-23T12:00:00Z now",
-            ],
+            &["CertificateNotYetValid: certificate CN=node is not valid before 2026-11-23T12:00:01Z; the current \
+                 time is 2026-11-23T12:00:00Z"],
         );
-        let expired =
-            "CertificateExpired: certificate CN=node expired at 2026-11-23T11:59:59Z; it is 2026-11-23T12:00:00Z now";
+        let expired = "CertificateExpired: certificate CN=node expired at 2026-11-23T11:59:59Z; the current time is \
+            2026-11-23T12:00:00Z";
         check(&dates(now - testing::days(4), now - SECOND), &[expired]);
         check(
             &dates(now - testing::days(4), now),
             &["CertificateExpiresSoon: certificate CN=node expires at 2026-11-23T12:00:00Z"],
         );
         let (_, middle, leaf) = issue_with(|params| params.not_after = (now - SECOND).into());
-        let untrusted =
-            "IssuerNotTrusted: the truststore does not trust leaf <leaf> (CN=node): its chain ends at root CN=alien";
+        let untrusted = "IssuerNotTrusted: the truststore does not trust certificate <leaf> (CN=node): its chain ends \
+            at root CN=alien";
         let alien = testing::root("alien");
         let of_alien = alien.sign({
             let mut params = valid_params();
@@ -356,9 +357,8 @@ mod tests {
         let before_its_issuer = dates(now - testing::days(4), now - testing::days(3));
         check(
             &before_its_issuer,
-            &[
-                "CertificateExpired: certificate CN=node expired at 2026-11-20T12:00:00Z; it is 2026-11-23T12:00:00Z now",
-            ],
+            &["CertificateExpired: certificate CN=node expired at 2026-11-20T12:00:00Z; the current time is \
+                2026-11-23T12:00:00Z"],
         );
     }
 
@@ -383,9 +383,10 @@ mod tests {
         check(
             &bundle(&leaf, &[&middle], &[&old_root]),
             &[
-                "CertificateExpired: certificate CN=middle expired at 2026-11-23T11:59:59Z; it is 2026-11-23T12:00:00Z now",
-                "CaExpired: the CA CN=middle has expired at 2026-11-23T11:59:59Z; replace the files with a certificate of a new \
-                 CA: docs/how-to/own-ca.md#replace-a-ca-that-expires",
+                "CertificateExpired: certificate CN=middle expired at 2026-11-23T11:59:59Z; the current time is \
+                 2026-11-23T12:00:00Z",
+                "CaExpired: the CA CN=middle expired at 2026-11-23T11:59:59Z; replace the files with a certificate \
+                 from a new CA: docs/how-to/own-ca.md#replace-a-ca-that-expires",
             ],
         );
         let warnings = preflight(&bundle(&old_root.sign(valid_params()), &[], &[&old_root]), &requirements(), now);
@@ -399,7 +400,7 @@ mod tests {
             |named: &[ExtendedKeyUsagePurpose]| bundle_with(|params| params.extended_key_usages = named.to_vec());
         let [server, client] = ["server", "client"].map(|end| {
             let reason = if end == "server" { "ServerAuthMissing" } else { "ClientAuthMissing" };
-            format!("{reason}: the extended key usage of leaf <leaf> does not name {end}Auth")
+            format!("{reason}: the extended key usage of certificate <leaf> does not include {end}Auth")
         });
         check(&usages(&[]), &[]);
         check(&usages(&[ExtendedKeyUsagePurpose::ServerAuth]), &[&client]);
@@ -407,11 +408,11 @@ mod tests {
         check(&usages(&[ExtendedKeyUsagePurpose::CodeSigning]), &[&server, &client]);
         check(
             &bundle_with(|params| params.key_usages = vec![KeyUsagePurpose::KeyEncipherment]),
-            &["DigitalSignatureNotAllowed: the key usage of leaf <leaf> does not allow digitalSignature"],
+            &["DigitalSignatureNotAllowed: the key usage of certificate <leaf> does not allow digitalSignature"],
         );
         check(
             &bundle_with(|params| params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained)),
-            &["LeafIsCa: leaf <leaf> (CN=node) is a CA certificate"],
+            &["LeafIsCa: certificate <leaf> (CN=node) is a CA certificate"],
         );
     }
 
@@ -424,13 +425,14 @@ mod tests {
         let bundle = bundle(&middle.sign(valid_params()), &[&middle], &[&root]);
         let [finding] = preflight(&bundle, &requirements(), testing::now()).try_into().unwrap();
         assert_eq!((finding.reason, finding.is_refusal()), (Reason::ChainUsageNotAllowed, false));
-        assert!(finding.to_string().starts_with("the extended key usage of CA CN=middle does not name clientAuth"));
+        assert!(finding.to_string().starts_with("the extended key usage of CA CN=middle does not include clientAuth"));
     }
 
     #[test]
     fn every_advertised_host_must_be_covered() {
         let ca = testing::root("root");
-        let missing = |host, names| format!("HostNotCovered: leaf <leaf> does not cover host {host}; it has {names}");
+        let missing =
+            |host, names| format!("HostNotCovered: certificate <leaf> does not cover host {host}; it has {names}");
         let other = ca.sign(testing::leaf_params("node", &["kafka-0.other", "10.0.0.1"]));
         check(&bundle(&other, &[], &[&ca]), &[&missing("kafka-0.kafka", "kafka-0.other, 10.0.0.1")]);
         let none = ca.sign(testing::leaf_params("node", &[]));
@@ -441,7 +443,7 @@ mod tests {
     fn leaf_without_a_subject_needs_a_common_name() {
         let nameless = bundle_with(|params| params.distinguished_name = rcgen::DistinguishedName::new());
         let lines = finding_lines(&nameless, &requirements());
-        assert!(lines.iter().any(|line| line.contains("has no subject; want a commonName")), "{lines:?}");
+        assert!(lines.iter().any(|line| line.contains("has no subject: set a commonName")), "{lines:?}");
     }
 
     #[test]
@@ -462,8 +464,8 @@ mod tests {
         let bundle = bundle_with(|_| {});
         let by = PrincipalAuthorization::MappedBy("ssl.principal.mapping.rules".to_owned());
         let mapped = CertificateRequirements { authorization: by, ..requirements() };
-        let want = "PrincipalNotChecked: ssl.principal.mapping.rules maps leaf <leaf> (CN=node) to another principal; \
-                    kraftlet does not check that it is a super user";
+        let want = "PrincipalNotChecked: ssl.principal.mapping.rules maps certificate <leaf> (CN=node) to another \
+            principal; kraftlet does not check that it is a super user";
         assert_eq!(finding_lines(&bundle, &mapped), [want]);
         let findings = preflight(&bundle, &mapped, testing::now());
         assert!(findings.iter().all(|finding| !finding.is_refusal()));
@@ -489,7 +491,7 @@ mod tests {
         check(&bundle(&leaf, &[&middle], &[]), &[NO_ANCHORS]);
         check(
             &bundle_with(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
-            &["ServerAuthMissing: the extended key usage of leaf <leaf> does not name serverAuth"],
+            &["ServerAuthMissing: the extended key usage of certificate <leaf> does not include serverAuth"],
         );
         let namesake = testing::root("root").sign(testing::ca_params("middle"));
         let forged = finding_lines(&bundle(&leaf, &[&namesake], &[&node_ca]), &for_clients);
@@ -504,7 +506,7 @@ mod tests {
         let root = certificates.pop().unwrap();
         let leaf = certificates.remove(0);
         let bundle = CertificateBundle::new(PrivateKey::from_pem(pem).unwrap(), leaf, Vec::new(), [root]);
-        check(&bundle, &["SignatureWeak: certificate CN=node is signed with SHA-1; want SHA-256 or better"]);
+        check(&bundle, &["SignatureWeak: certificate CN=node is signed with SHA-1, expected SHA-256 or better"]);
     }
 
     #[test]
@@ -543,15 +545,15 @@ mod tests {
                 CertificateBundle::from_unordered_chain(leaf.private_key(), chain, [root.certificate.clone()]).unwrap();
             assert_eq!(finding_lines(&bundle, &requirements()), [want]);
         };
-        check(&[&alien], "KeyMismatch: the key does not belong to leaf <leaf> (CN=someone)");
-        check(&[&root], "LeafIsCa: leaf <leaf> (CN=root) is a CA certificate");
+        check(&[&alien], "KeyMismatch: the key does not belong to certificate <leaf> (CN=someone)");
+        check(&[&root], "LeafIsCa: certificate <leaf> (CN=root) is a CA certificate");
         check(
             &[&middle, &leaf, &alien],
-            "ChainOutOfOrder: the chain is not in order: certificate 2 (\"CN=node\") is not the issuer of the one before it, \
-             which names \"CN=root\"",
+            "ChainOutOfOrder: the chain is not in order: certificate 2 (\"CN=node\") is not the issuer of the previous \
+             certificate, which was issued by \"CN=root\"",
         );
-        let reordered = "ChainReordered: the certificate file is not in order; it is installed with leaf <leaf> (CN=node) \
-                         first, then the issuers";
+        let reordered = "ChainReordered: the certificate file is not in order; it is installed with the leaf \
+            certificate <leaf> (CN=node) first, followed by its issuers";
         check(&[&root, &middle, &leaf], reordered);
         check(&[&root, &leaf, &middle, &root], reordered);
     }

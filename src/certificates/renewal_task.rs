@@ -241,7 +241,7 @@ impl RenewalError {
     pub fn no_newer_leaf(leaf: LeafIdentity) -> Self {
         let (leaf, not_after) = (leaf.fingerprint.short(), timestamp(leaf.validity.not_after));
         Self::source_not_renewed(format!(
-            "leaf {leaf} is due for renewal and its source has no newer one; it expires at {not_after}"
+            "certificate {leaf} is due for renewal and its source has no newer one; it expires at {not_after}"
         ))
     }
 }

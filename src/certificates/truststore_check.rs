@@ -21,8 +21,10 @@ pub(crate) fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, no
     let bundle = &bundle.with_anchors(anchors);
     if bundle.was_reordered {
         // The file should still be corrected, because other programs use its first certificate as the leaf.
-        let message =
-            format!("the certificate file is not in order; it is installed with leaf {name} first, then the issuers");
+        let message = format!(
+            "the certificate file is not in order; it is installed with the leaf certificate {name} first, followed by \
+             its issuers"
+        );
         findings.push(Finding::warning(Reason::ChainReordered, message));
     }
     // Validity is already reported, so trust is verified for a time at which the whole chain is valid.
@@ -34,8 +36,8 @@ pub(crate) fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, no
         Ok(()) => {}
         Err(ChainVerifyError::NoAnchors) => {
             // Kafka does not start (`No matching CERTIFICATE entries in PEM file`).
-            let message = "no trust anchors; want a CA certificate in ca.crt, or in a file that the setting \
-                           certificates.<name>.trust lists";
+            let message = "there are no trust anchors: put a CA certificate in ca.crt, or in a file listed in the \
+                setting certificates.<name>.trust";
             findings.push(Finding::refusal(Reason::TrustAnchorsMissing, message));
         }
         Err(ChainVerifyError::UnknownIssuer { .. }) if audience != LeafAudience::Clients && is_in_order => {
@@ -49,7 +51,7 @@ pub(crate) fn check_trust(bundle: &CertificateBundle, audience: LeafAudience, no
         Err(ChainVerifyError::SignatureAlgorithm { .. })
             if bundle.needed_chain().any(|certificate| weak_signature(certificate).is_some()) => {}
         Err(error) => {
-            let message = format!("leaf {name} does not verify against the truststore: {error}");
+            let message = format!("certificate {name} does not verify against the truststore: {error}");
             findings.push(Finding::refusal(error.reason(), message));
         }
     }
@@ -75,9 +77,11 @@ fn java_finding(bundle: &CertificateBundle, audience: LeafAudience) -> Option<Fi
     let name = fingerprint_and_subject(bundle.leaf());
     Some(match audience {
         LeafAudience::Peers | LeafAudience::PeersWithoutClientAuth => {
-            Finding::refusal(error.reason(), format!("Kafka rejects leaf {name}: {error}"))
+            Finding::refusal(error.reason(), format!("Kafka rejects certificate {name}: {error}"))
         }
-        LeafAudience::Clients => Finding::warning(error.reason(), format!("Java clients reject leaf {name}: {error}")),
+        LeafAudience::Clients => {
+            Finding::warning(error.reason(), format!("Java clients reject certificate {name}: {error}"))
+        }
     })
 }
 
@@ -86,7 +90,8 @@ fn usage_warning(bundle: &CertificateBundle, audience: LeafAudience) -> Option<F
     bundle.needed_chain().skip(1).find_map(|ca| {
         let usage = audience.usages().iter().find(|usage| !ca.allows(**usage))?;
         let message = format!(
-            "the extended key usage of CA {} does not name {usage}; Kafka accepts that, but programs with OpenSSL do not",
+            "the extended key usage of CA {} does not include {usage}; Kafka accepts this CA, but programs that use \
+             OpenSSL do not",
             subject_or_fingerprint(ca)
         );
         Some(Finding::warning(Reason::ChainUsageNotAllowed, message))
@@ -103,7 +108,7 @@ pub(crate) fn order_finding(bundle: &CertificateBundle) -> Option<Finding> {
 fn untrusted_leaf_finding(bundle: &CertificateBundle) -> Finding {
     let needed = bundle.needed_chain().count() - 1;
     if needed > MAX_INTERMEDIATES {
-        let message = format!("the chain has {needed} CAs below a trust anchor; want at most {MAX_INTERMEDIATES}");
+        let message = format!("the chain has {needed} CAs below a trust anchor, expected at most {MAX_INTERMEDIATES}");
         return Finding::refusal(Reason::ChainNotVerified, message);
     }
     let mut last = bundle.leaf();
@@ -116,7 +121,7 @@ fn untrusted_leaf_finding(bundle: &CertificateBundle) -> Finding {
     if last.is_self_issued() {
         // Kafka's check of its own stores at start fails (`PKIX path building failed`).
         let leaf = fingerprint_and_subject(bundle.leaf());
-        let message = format!("the truststore does not trust leaf {leaf}: its chain ends at root {end}");
+        let message = format!("the truststore does not trust certificate {leaf}: its chain ends at root {end}");
         return Finding::refusal(Reason::IssuerNotTrusted, message);
     }
     // Peers that do not have the missing CA certificate cannot build a path.

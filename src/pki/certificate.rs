@@ -63,7 +63,7 @@ impl Certificate {
         check_size("certificate", der, Self::MAX_BYTES, Reason::CertificateTooLarge)?;
         let (rest, x509) = X509Certificate::from_der(der).map_err(malformed)?;
         if !rest.is_empty() {
-            return Err(malformed(format!("{} bytes follow it", rest.len())));
+            return Err(malformed(format!("it is followed by {} extra bytes", rest.len())));
         }
         let (dns_names, ip_addresses) = subject_alternative_names(&x509)?;
         // A certificate without the extension allows every usage.
@@ -268,7 +268,7 @@ impl FromStr for Fingerprint {
         let half = |digits: &str| u128::from_str_radix(digits, 16).ok().map(u128::to_be_bytes);
         let halves = text.split_at_checked(32).filter(|_| is_valid);
         let bytes = halves.and_then(|(high, low)| [half(high)?, half(low)?].as_flattened().try_into().ok());
-        bytes.map(Self).ok_or("a fingerprint has 64 hex digits in lower case")
+        bytes.map(Self).ok_or("expected a fingerprint of 64 lower-case hex digits")
     }
 }
 
@@ -303,7 +303,7 @@ fn subject_alternative_names(x509: &X509Certificate<'_>) -> Result<(Vec<String>,
         match name {
             GeneralName::DNSName(name) => dns_names.push((*name).to_owned()),
             GeneralName::IPAddress(bytes) => {
-                let wrong_length = || malformed(format!("an IP address of {} bytes among its names", bytes.len()));
+                let wrong_length = || malformed(format!("its names include an IP address of {} bytes", bytes.len()));
                 ip_addresses.push(ip_address(bytes).ok_or_else(wrong_length)?);
             }
             _ => {}
@@ -398,8 +398,12 @@ mod tests {
         };
         check(b"", "CertificateInvalid", "not an X.509 certificate: ");
         check(&der[..der.len() - 1], "CertificateInvalid", "not an X.509 certificate: ");
-        check(&[&der[..], b"xy"].concat(), "CertificateInvalid", "not an X.509 certificate: 2 bytes follow it");
-        check(&[0; 64 * 1024 + 1], "CertificateTooLarge", "certificate of 65537 bytes; want at most 65536");
+        check(
+            &[&der[..], b"xy"].concat(),
+            "CertificateInvalid",
+            "not an X.509 certificate: it is followed by 2 extra bytes",
+        );
+        check(&[0; 64 * 1024 + 1], "CertificateTooLarge", "certificate has 65537 bytes, expected at most 65536");
     }
 
     proptest! {

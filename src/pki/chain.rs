@@ -25,7 +25,8 @@ pub fn parse_optional_pem(pem: &[u8]) -> Result<Vec<Certificate>, ReportedError>
 pub fn parse_public_pem(pem: &[u8]) -> Result<Vec<Certificate>, ReportedError> {
     let blocks = blocks(pem)?;
     if let Some(PemBlock { line, .. }) = blocks.iter().find(|block| matches!(block.label, PemLabel::PrivateKey(_))) {
-        let message = format!("line {line}: a private key in a file of public certificates; want certificates only");
+        let message =
+            format!("line {line}: found a private key in a file of public certificates, expected certificates only");
         return Err(ReportedError::new(Reason::PrivateKeyExposed, message));
     }
     at_least_one(pem, &blocks)
@@ -60,7 +61,10 @@ pub fn check_chain_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -
             return Err(ReportedError::new(Reason::ChainCertificateDuplicate, format!("{name} appears twice")));
         }
         if let Some(before) = last.replace(certificate).filter(|before| !before.names_as_issuer(certificate)) {
-            let message = format!("{name} is not the issuer of the one before it, which names {:?}", before.issuer());
+            let message = format!(
+                "{name} is not the issuer of the previous certificate, which was issued by {:?}",
+                before.issuer()
+            );
             return Err(ReportedError::new(Reason::ChainOutOfOrder, message));
         }
     }
@@ -69,7 +73,7 @@ pub fn check_chain_order<'a>(chain: impl IntoIterator<Item = &'a Certificate>) -
 
 fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
     if pem.len() > MAX_PEM_BYTES {
-        let message = format!("{} bytes of certificates; want at most {MAX_PEM_BYTES}", pem.len());
+        let message = format!("found {} bytes of certificates, expected at most {MAX_PEM_BYTES}", pem.len());
         return Err(ReportedError::new(Reason::CertificateTooLarge, message));
     }
     let invalid = |message| ReportedError::new(Reason::CertificateInvalid, message);
@@ -77,7 +81,8 @@ fn blocks(pem: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
     if !blocks.is_empty() || !file_form::is_der(pem) || file_form::unreadable_form(pem).is_some() {
         return Ok(blocks);
     }
-    let elements = file_form::elements(pem).ok_or_else(|| invalid("the file is DER, and incomplete".to_owned()))?;
+    let elements =
+        file_form::elements(pem).ok_or_else(|| invalid("the file contains incomplete DER data".to_owned()))?;
     let block = |der: &[u8]| PemBlock { line: 1, label: PemLabel::Certificate, der: der.to_vec().into() };
     Ok(elements.into_iter().map(block).collect())
 }
@@ -90,14 +95,14 @@ pub(crate) fn certificates(blocks: &[PemBlock]) -> Result<Vec<Certificate>, Repo
             // Active Directory Certificate Services gives PKCS#7 the label CERTIFICATE.
             PemLabel::Certificate => file_form::pkcs7_certificates(der).unwrap_or_else(|| vec![der]),
             PemLabel::Pkcs7 => file_form::pkcs7_certificates(der)
-                .ok_or_else(|| error(Reason::CertificateInvalid, "PKCS#7 without certificates"))?,
+                .ok_or_else(|| error(Reason::CertificateInvalid, "the PKCS#7 block contains no certificates"))?,
             PemLabel::TrustedCertificate => {
                 let message =
-                    "a TRUSTED CERTIFICATE with rejected uses, which a truststore cannot have; want it removed";
+                    "found a TRUSTED CERTIFICATE with rejected uses, which a truststore cannot store: remove it";
                 vec![file_form::trusted_certificate(der).ok_or_else(|| error(Reason::CertificateInvalid, message))?]
             }
             PemLabel::CertificateRequest => {
-                let message = "a certificate request; want the certificate that was issued for it";
+                let message = "found a certificate request, expected the certificate that was issued for it";
                 return Err(error(Reason::CertificateIsCsr, message));
             }
             PemLabel::Crl | PemLabel::PrivateKey(_) | PemLabel::Parameters => continue,
@@ -114,7 +119,7 @@ fn at_least_one(file: &[u8], blocks: &[PemBlock]) -> Result<Vec<Certificate>, Re
     let certificates = certificates(blocks)?;
     if certificates.is_empty() {
         let found = pem::describe_missing("certificate", file, blocks);
-        let message = format!("{found}; want PEM blocks BEGIN CERTIFICATE");
+        let message = format!("{found}, expected BEGIN CERTIFICATE blocks in PEM format");
         return Err(ReportedError::new(Reason::CertificateMissing, message));
     }
     Ok(certificates)
@@ -162,11 +167,11 @@ mod tests {
             let error = parse_pem(pem).unwrap_err();
             assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
-        check(b"", "CertificateMissing", "no certificate in it; want PEM blocks BEGIN CERTIFICATE");
+        check(b"", "CertificateMissing", "no certificate found, expected BEGIN CERTIFICATE blocks in PEM format");
         check(
             &vec![b'\n'; MAX_PEM_BYTES + 1],
             "CertificateTooLarge",
-            "1048577 bytes of certificates; want at most 1048576",
+            "found 1048577 bytes of certificates, expected at most 1048576",
         );
         let torn = format!("{good}{}", &good[..good.len() / 2]);
         let line = good.lines().count() + 1;
@@ -176,7 +181,8 @@ mod tests {
         let not_parsed = format!("line {line}: the certificate cannot be parsed");
         check(foreign.as_bytes(), "CertificateInvalid", &not_parsed);
         let request = format!("{good}{}", good.replace("CERTIFICATE", "CERTIFICATE REQUEST"));
-        let requested = format!("line {line}: a certificate request; want the certificate that was issued for it");
+        let requested =
+            format!("line {line}: found a certificate request, expected the certificate that was issued for it");
         check(request.as_bytes(), "CertificateIsCsr", &requested);
     }
 
@@ -196,7 +202,8 @@ mod tests {
         let ca = testing::root("a");
         let (certificate, key) = (certificate_pem(&ca.certificate), ca.key_pair.serialize_pem());
         let line = certificate.lines().count() + 1;
-        let message = format!("line {line}: a private key in a file of public certificates; want certificates only");
+        let message =
+            format!("line {line}: found a private key in a file of public certificates, expected certificates only");
         for label in ["PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY"] {
             let pem = format!("{certificate}{}", key.replace("PRIVATE KEY", label));
             let error = parse_public_pem(pem.as_bytes()).unwrap_err();
@@ -236,7 +243,7 @@ mod tests {
         check(&[&leaf], "in order");
         check(&[&leaf, &middle], "in order");
         check(&[&leaf, &middle, &root], "in order");
-        let foreign = "is not the issuer of the one before it, which names";
+        let foreign = "is not the issuer of the previous certificate, which was issued by";
         check(&[&leaf, &root], &format!("certificate 2 (\"CN=root\") {foreign} \"CN=middle\""));
         check(&[&middle, &leaf], &format!("certificate 2 (\"CN=node\") {foreign} \"CN=root\""));
         check(&[&leaf, &middle, &leaf], "certificate 3 (\"CN=node\") appears twice");
@@ -284,12 +291,12 @@ mod tests {
             assert!(error.contains(want), "{error}");
         };
         let password = StorePassword::new("changeit".to_owned().into()).unwrap();
-        check(&truststore_pkcs12([&ca], &password).unwrap(), "no certificate in it: it is a PKCS#12 store; want");
+        check(&truststore_pkcs12([&ca], &password).unwrap(), "no certificate found: it is a PKCS#12 store, expected");
         check(b"\xfe\xed\xfe\xed\0\0\0\x02", "it is a JKS store");
-        check(STANDARD.encode(&pem).as_bytes(), "encoded as base64 once more");
+        check(STANDARD.encode(&pem).as_bytes(), "an extra layer of base64 encoding");
         check(STANDARD.encode(ca.der()).as_bytes(), "base64 without BEGIN and END lines");
-        check(format!("# {}", pem.replace('\n', "\n# ")).as_bytes(), "its PEM blocks are in comments");
-        check(&ca.der()[..100], "the file is DER, and incomplete");
+        check(format!("# {}", pem.replace('\n', "\n# ")).as_bytes(), "its PEM blocks are commented out");
+        check(&ca.der()[..100], "the file contains incomplete DER data");
     }
 
     proptest! {

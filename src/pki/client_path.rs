@@ -25,7 +25,8 @@ pub(crate) fn verify_to_root(leaf: &Certificate, known: &[Certificate], now: Sys
     let reported = |error| match error {
         ChainVerifyError::NoAnchors | ChainVerifyError::UnknownIssuer { .. } => {
             let message = format!(
-                "the certificate of {highest} is missing; want all CAs up to a self-signed root, in ca.crt or client-roots.crt"
+                "the certificate of {highest} is missing: put all CAs up to a self-signed root in ca.crt or \
+                 client-roots.crt"
             );
             ReportedError::new(Reason::ChainIncomplete, message)
         }

@@ -60,7 +60,7 @@ impl CrlBundle {
         }
         let count = bundle.crls.len() + bundle.certificates.len();
         if count > MAX_OBJECTS {
-            return Err(invalid(format!("it has {count} CRLs and certificates; want at most {MAX_OBJECTS}")));
+            return Err(invalid(format!("it has {count} CRLs and certificates, expected at most {MAX_OBJECTS}")));
         }
         if bundle.crls.is_empty() {
             return Err(invalid(pem::describe_missing("CRL", file, &blocks)));
@@ -98,7 +98,7 @@ pub fn find_crl_signer<'a>(
     let name = subject::render(crl.issuer());
     let canonical = openssl_canonical(crl.issuer());
     let mut found = Ok(CrlSigner::NotTrusted(format!(
-        "no trusted CA has the name {name}; want the certificate of that CA in the same file"
+        "no trusted CA has the name {name}: add the certificate of that CA to the same file"
     )));
     for ca in issuers.iter().filter(|ca| canonical.is_some() && openssl_canonical(ca.parsed().subject()) == canonical) {
         let unusable = |cause: &dyn fmt::Display| Err(invalid(format!("the CRL of {name} {cause}")));
@@ -106,15 +106,17 @@ pub fn find_crl_signer<'a>(
             Ok(()) if may_sign_crls(ca) => return Ok(CrlSigner::Trusted(ca)),
             Ok(()) => unusable(&"is signed by a CA whose key usage lacks cRLSign"),
             Err(_) if names_other_key(crl, ca) => {
-                Ok(CrlSigner::NotTrusted(format!("the CRL of {name} is of a key of that CA that is not trusted")))
+                Ok(CrlSigner::NotTrusted(format!("the CRL of {name} is signed with an untrusted key of that CA")))
             }
             Err(SignatureError::Invalid) => Ok(CrlSigner::Mismatch(ca)),
             Err(SignatureError::AlgorithmUnsupported(algorithm)) => {
-                unusable(&format_args!("is signed with {algorithm}; want RSA or ECDSA with SHA-256 or better"))
+                unusable(&format_args!("is signed with {algorithm}, expected RSA or ECDSA with SHA-256 or better"))
             }
-            Err(SignatureError::IssuerKeyWeak(kind) | SignatureError::IssuerKeyUnsupported(kind)) => unusable(
-                &format_args!("cannot be verified: the CA's key is {kind}; want RSA of 2048 bits or more, or ECDSA"),
-            ),
+            Err(SignatureError::IssuerKeyWeak(kind) | SignatureError::IssuerKeyUnsupported(kind)) => {
+                unusable(&format_args!(
+                    "cannot be verified: the CA's key is {kind}, expected RSA of 2048 bits or more, or ECDSA"
+                ))
+            }
         };
         // Of several CAs with that name, the one with the most specific cause counts.
         if matches!(found, Ok(CrlSigner::NotTrusted(_))) || result.is_err() {
@@ -129,7 +131,7 @@ fn blocks(file: &[u8]) -> Result<Vec<PemBlock>, ReportedError> {
     let damaged = |cause: &str| invalid(format!("a PEM block is incomplete, damaged, or of another type: {cause}"));
     let blocks = pem::pem_blocks_with_crls(file).map_err(|cause| damaged(&cause))?;
     if !blocks.is_empty() && pem::ends_in_boundary(file) {
-        return Err(damaged("the file ends in a boundary"));
+        return Err(damaged("the file ends in the middle of a BEGIN line"));
     }
     if !blocks.is_empty() || file.first() != Some(&SEQUENCE_TAG) || file_form::unreadable_form(file).is_some() {
         return Ok(blocks);

@@ -64,7 +64,7 @@ pub fn generate_key(algorithm: KeyAlgorithm) -> Result<PrivateKey, PkiError> {
         KeyAlgorithm::Rsa4096 => rsa(RsaKeySize::_4096),
     };
     // aws-lc only fails if the system provides no random bytes.
-    let pair = Zeroizing::new(pair.map_err(|_| random_error(&format!("cannot generate a key of kind {algorithm}")))?);
+    let pair = Zeroizing::new(pair.map_err(|_| random_error(&format!("cannot generate a key of type {algorithm}")))?);
     PrivateKey::from_pkcs8_der(pair.serialized_der())
         .map_err(|error| PkiError(error.context("the generated key cannot be parsed")))
 }
@@ -99,7 +99,7 @@ pub fn tls_client<'a>(
     let subject = chain.first().map(|leaf| leaf.subject()).unwrap_or_default();
     let leaf = leaf_name(&chain);
     if anchors.is_empty() {
-        let message = format!("cannot configure TLS with leaf {leaf}: no trust anchor");
+        let message = format!("cannot configure TLS with certificate {leaf}: there are no trust anchors");
         return Err(PkiError(ReportedError::new(Reason::TlsConfigurationInvalid, message)));
     }
     let algorithms = crypto_provider().signature_verification_algorithms;
@@ -145,7 +145,7 @@ fn leaf_name(chain: &[&Certificate]) -> String {
 
 /// rustls rejects the key, the chain or the TLS versions.
 fn tls_error(leaf: &str) -> impl Fn(rustls::Error) -> PkiError {
-    let message = format!("cannot configure TLS with leaf {leaf}");
+    let message = format!("cannot configure TLS with certificate {leaf}");
     move |error| PkiError(ReportedError::new(Reason::TlsConfigurationInvalid, &message).with_source(&error))
 }
 
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(error.reason().name(), "TlsConfigurationInvalid");
         assert_eq!(
             error.to_string(),
-            format!("cannot configure TLS with leaf {}", b.certificate.fingerprint().short())
+            format!("cannot configure TLS with certificate {}", b.certificate.fingerprint().short())
         );
     }
 
@@ -322,7 +322,10 @@ mod tests {
         let error = tls_client(&one.private_key(), [&one.certificate], &[]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            format!("cannot configure TLS with leaf {}: no trust anchor", one.certificate.fingerprint().short())
+            format!(
+                "cannot configure TLS with certificate {}: there are no trust anchors",
+                one.certificate.fingerprint().short()
+            )
         );
     }
 }

@@ -43,7 +43,7 @@ impl KeyOnlyRequest {
     pub fn with_common_name(pem: &[u8]) -> Result<(Self, String), ReportedError> {
         let (key, name) = Self::parse(&only_request(pem)?, 1)?;
         let missing =
-            || ReportedError::new(Reason::CsrContentNotAllowed, "the subject is not a common name; want CN=NAME");
+            || ReportedError::new(Reason::CsrContentNotAllowed, "the subject is not a common name, expected CN=NAME");
         Ok((key, name.ok_or_else(missing)?))
     }
 
@@ -52,7 +52,7 @@ impl KeyOnlyRequest {
         check_size("request", der, MAX_CSR_BYTES, Reason::CsrTooLarge)?;
         let (rest, request) = X509CertificationRequest::from_der(der).map_err(malformed_csr)?;
         if !rest.is_empty() {
-            return Err(malformed_csr(format!("{} bytes follow it", rest.len())));
+            return Err(malformed_csr(format!("it is followed by {} extra bytes", rest.len())));
         }
         let info = &request.certification_request_info;
         if info.subject.iter().count() > subject_parts || info.subject.iter_attributes().count() > subject_parts {
@@ -64,8 +64,8 @@ impl KeyOnlyRequest {
         request.verify_signature().map_err(|error| match error {
             // For example that of an ECDSA key on P-521.
             X509Error::SignatureUnsupportedAlgorithm => {
-                let want = "want a key for ECDSA on P-256 or P-384, or RSA";
-                let message = format!("the signature algorithm of the request is not supported; {want}");
+                let want = "use an ECDSA key on P-256 or P-384, or an RSA key";
+                let message = format!("the signature algorithm of the request is not supported: {want}");
                 ReportedError::new(Reason::KeyAlgorithmUnsupported, message)
             }
             _ => ReportedError::new(Reason::CsrSignatureInvalid, "the request is not signed with its own key"),
@@ -91,7 +91,7 @@ fn only_request(pem: &[u8]) -> Result<Vec<u8>, ReportedError> {
     let mut found = pem::pem_blocks(pem).map_err(malformed_csr)?;
     found.retain(|block| block.label == PemLabel::CertificateRequest);
     let [request] = found.as_slice() else {
-        let message = format!("{} PEM blocks CERTIFICATE REQUEST; want one", found.len());
+        let message = format!("found {} CERTIFICATE REQUEST blocks, expected one", found.len());
         return Err(ReportedError::new(Reason::CsrInvalid, message));
     };
     Ok(request.der.to_vec())
@@ -116,8 +116,8 @@ fn create(key: &PrivateKey, subject: DistinguishedName, hosts: &[Host]) -> Resul
 }
 
 fn extra_content(what: &str) -> ReportedError {
-    let want = "want only a public key and, for a client, its common name; the signer determines the rest";
-    ReportedError::new(Reason::CsrContentNotAllowed, format!("the request contains {what}; {want}"))
+    let want = "expected only a public key and, for a client, its common name (the signer determines the rest)";
+    ReportedError::new(Reason::CsrContentNotAllowed, format!("the request contains {what}, {want}"))
 }
 
 pub fn malformed_csr(what: impl fmt::Display) -> ReportedError {

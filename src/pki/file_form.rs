@@ -21,11 +21,11 @@ pub(crate) fn unreadable_form(file: &[u8]) -> Option<&'static str> {
     } else if file.starts_with(b"\xfe\xed\xfe\xed") {
         Some("it is a JKS store")
     } else if text.starts_with(b"LS0tLS1CRUdJTi") {
-        Some("it is PEM that was encoded as base64 once more")
+        Some("it is PEM with an extra layer of base64 encoding")
     } else if text.starts_with(b"MI") {
         Some("it is base64 without BEGIN and END lines")
     } else if file.windows(10).any(|bytes| bytes == b"-----BEGIN") {
-        Some("its PEM blocks are in comments")
+        Some("its PEM blocks are commented out")
     } else {
         None
     }

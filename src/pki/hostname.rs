@@ -50,8 +50,8 @@ impl FromStr for Host {
         }
         if let Some(defect) = name_defect(text) {
             let host: String = text.chars().take(80).collect();
-            let want = "want a DNS name of letters, digits and hyphens, or an IP address";
-            return Err(ReportedError::new(Reason::HostInvalid, format!("host {host:?} {defect}; {want}")));
+            let want = "expected a DNS name of letters, digits and hyphens, or an IP address";
+            return Err(ReportedError::new(Reason::HostInvalid, format!("host {host:?} {defect}, {want}")));
         }
         Ok(Self::Name(text.to_ascii_lowercase()))
     }
@@ -72,7 +72,7 @@ impl fmt::Display for Host {
 fn name_defect(text: &str) -> Option<&'static str> {
     let of_name = [
         (text.is_empty(), "is empty"),
-        (text.ends_with('.'), "ends in a dot, which Java's endpoint identification refuses"),
+        (text.ends_with('.'), "ends in a dot, which Java's endpoint identification rejects"),
         // RFC 1035. A longer name cannot be resolved.
         (text.len() > 253, "is longer than 253 characters"),
     ];
@@ -81,7 +81,7 @@ fn name_defect(text: &str) -> Option<&'static str> {
         [
             (label.is_empty() || label.len() > 63, "has a label that is empty or longer than 63 characters"),
             (label.starts_with('-') || label.ends_with('-'), "has a label that begins or ends with a hyphen"),
-            (!label.bytes().all(is_allowed), "has a character that Java's endpoint identification refuses"),
+            (!label.bytes().all(is_allowed), "has a character that Java's endpoint identification rejects"),
         ]
     };
     let mut defects = of_name.into_iter().chain(text.split('.').flat_map(of_label));
@@ -193,14 +193,14 @@ mod tests {
         let check = |host: &str, defect: &str| {
             let error = host.parse::<Host>().unwrap_err();
             let want =
-                format!("host {host:?} {defect}; want a DNS name of letters, digits and hyphens, or an IP address");
+                format!("host {host:?} {defect}, expected a DNS name of letters, digits and hyphens, or an IP address");
             assert_eq!(error.to_string(), want);
         };
         check("", "is empty");
-        check("kafka-0.kafka.", "ends in a dot, which Java's endpoint identification refuses");
-        check("under_score", "has a character that Java's endpoint identification refuses");
-        check("*.kafka", "has a character that Java's endpoint identification refuses");
-        check("käse", "has a character that Java's endpoint identification refuses");
+        check("kafka-0.kafka.", "ends in a dot, which Java's endpoint identification rejects");
+        check("under_score", "has a character that Java's endpoint identification rejects");
+        check("*.kafka", "has a character that Java's endpoint identification rejects");
+        check("käse", "has a character that Java's endpoint identification rejects");
         check("a..b", "has a label that is empty or longer than 63 characters");
         check("-a.b", "has a label that begins or ends with a hyphen");
         assert!("a".repeat(64).parse::<Host>().is_err() && "a.".repeat(127).parse::<Host>().is_err());

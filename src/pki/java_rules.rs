@@ -24,11 +24,11 @@ pub fn java_parse_defect(certificate: &Certificate) -> Option<&'static str> {
     let key = &x509.public_key().algorithm;
     let has_named_curve = key.parameters.as_ref().is_some_and(|curve| curve.tag() == Tag::Oid);
     if certificate.issuer().is_empty() {
-        Some("has an issuer with an empty name, as a CA without a subject gives it")
+        Some("has an empty issuer name (its CA has no subject)")
     } else if certificate.subject().is_empty() && !has_critical_names {
         Some("has an empty subject and no critical subject alternative names")
     } else if x509.extensions_map().is_err() {
-        Some("has an extension twice")
+        Some("has a duplicate extension")
     } else if key.algorithm == OID_KEY_TYPE_EC_PUBLIC_KEY && !has_named_curve {
         Some("has an ECDSA key with explicit parameters instead of a named curve")
     } else if has_unparsable_constraint(&x509) {
@@ -108,7 +108,7 @@ fn check_netscape_type(leaf: &Certificate, usage: ExtendedKeyUsage) -> Result<()
             ExtendedKeyUsage::ClientAuth => (types.ssl_client(), Reason::ClientAuthMissing, "client"),
         };
         if !is_allowed {
-            let message = format!("its Netscape certificate type (nsCertType) does not name {name}");
+            let message = format!("its Netscape certificate type (nsCertType) does not include {name}");
             return Err(ReportedError::new(reason, message));
         }
     }
@@ -128,8 +128,9 @@ fn check_rest_of_chain(
     let has_trusted_issuer = |ca: &Certificate| anchors.iter().any(|anchor| ca.names_as_issuer(anchor));
     if !is_trusted(next) && (rest.iter().any(is_trusted) || rest.last().is_some_and(has_trusted_issuer)) {
         let subject = next.subject();
-        let message =
-            format!("{subject:?} in its chain has the name of a trust anchor and another key; want it removed");
+        let message = format!(
+            "{subject:?} in its chain has the same name as a trust anchor but a different key: remove it from the chain"
+        );
         return Err(ReportedError::new(Reason::ChainSignatureInvalid, message));
     }
     Ok(())
@@ -158,8 +159,8 @@ fn check_anchor(anchor: &Certificate, issued: &Certificate) -> Result<(), Report
             continue;
         };
         let message = format!(
-            "the authority key identifier of {:?} has another {difference} than trust anchor {subject:?}; want the \
-             certificate of that CA from before its renewal as a trust anchor too",
+            "the authority key identifier of {:?} has a different {difference} from trust anchor {subject:?}: also add \
+             that CA's certificate from before its renewal as a trust anchor",
             issued.subject()
         );
         return Err(ReportedError::new(Reason::IssuerNotTrusted, message));
@@ -224,7 +225,7 @@ mod tests {
         let root = testing::root("root");
         assert_eq!(defect(&root), "none");
         let nameless = root_with(|params| params.distinguished_name = DistinguishedName::new());
-        assert!(defect(&nameless).starts_with("has an issuer with an empty name"));
+        assert!(defect(&nameless).starts_with("has an empty issuer name"));
         // rcgen makes the alternative names critical if the subject is empty.
         for (hosts, want) in [(&["a"][..], "none"), (&[], "has an empty subject")] {
             let mut params = testing::leaf_params("node", hosts);
@@ -232,7 +233,7 @@ mod tests {
             assert!(defect(&root.sign(params)).starts_with(want), "{hosts:?}");
         }
         let twice = root_with(|params| params.custom_extensions = vec![critical_extension(&[1, 2, 3], &[5, 0]); 2]);
-        assert_eq!(defect(&twice), "has an extension twice");
+        assert_eq!(defect(&twice), "has a duplicate extension");
         let with_scheme = critical_extension(&[2, 5, 29, 30], b"\x30\x11\xa0\x0f\x30\x0d\x86\x0bspiffe://td");
         assert!(defect(&root_with(|params| params.custom_extensions = vec![with_scheme])).contains("name constraint"));
     }
@@ -258,7 +259,7 @@ mod tests {
     fn renewed_anchor_must_match_the_authority_key_identifier() {
         let [leaf, renewed] = testing::leaf_and_root("renewed-ca");
         let error = check_java_rules(&leaf, &[], &[renewed], &BOTH).unwrap_err();
-        assert!(error.to_string().contains("has another serial number than trust anchor \"CN=root\""), "{error}");
+        assert!(error.to_string().contains("has a different serial number from trust anchor \"CN=root\""), "{error}");
     }
 
     #[test]
@@ -271,8 +272,8 @@ mod tests {
             assert_eq!(result(&root.sign(params), &[], &[&root]), want);
         };
         check(0xc0, "accepted");
-        check(0x40, "ClientAuthMissing: its Netscape certificate type (nsCertType) does not name client");
-        check(0x80, "ServerAuthMissing: its Netscape certificate type (nsCertType) does not name server");
+        check(0x40, "ClientAuthMissing: its Netscape certificate type (nsCertType) does not include client");
+        check(0x80, "ServerAuthMissing: its Netscape certificate type (nsCertType) does not include server");
     }
 
     #[test]

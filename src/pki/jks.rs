@@ -118,7 +118,7 @@ impl<'a> JksReader<'a> {
 
     fn take(&mut self, count: usize) -> Result<&'a [u8], ReportedError> {
         let (taken, rest) = self.rest.split_at_checked(count).ok_or_else(|| {
-            ReportedError::new(Reason::StoreInvalid, format!("the JKS store ends before entry {} does", self.entry))
+            ReportedError::new(Reason::StoreInvalid, format!("the JKS store is truncated in entry {}", self.entry))
         })?;
         self.rest = rest;
         Ok(taken)
@@ -165,8 +165,8 @@ mod tests {
         let check = |bytes: &[u8], want: &str| assert_eq!(JksStore::parse(bytes).unwrap_err().to_string(), want);
         check(b"", "not a JKS store of version 1 or 2");
         check(&KEYSTORE[..8], "not a JKS store of version 1 or 2");
-        check(&KEYSTORE[..40], "the JKS store ends before entry 1 does");
-        check(&KEYSTORE[..KEYSTORE.len() - 40], "the JKS store ends before entry 1 does");
+        check(&KEYSTORE[..40], "the JKS store is truncated in entry 1");
+        check(&KEYSTORE[..KEYSTORE.len() - 40], "the JKS store is truncated in entry 1");
         let with = |at: usize, byte: u8| {
             let mut bytes = KEYSTORE.to_vec();
             bytes[at] = byte;
@@ -174,7 +174,7 @@ mod tests {
         };
         check(&with(7, 3), "not a JKS store of version 1 or 2");
         check(&with(15, 3), "entry 1 of the JKS store has an unknown type");
-        check(&with(8, 0xff), "the JKS store ends before entry 2 does");
+        check(&with(8, 0xff), "the JKS store is truncated in entry 2");
         assert!(!JksStore::is_jks(b"\x30\x82") && !JksStore::is_jks(b""));
     }
 

@@ -168,8 +168,8 @@ impl FromStr for KeyAlgorithm {
     fn from_str(name: &str) -> Result<Self, ReportedError> {
         Self::from_name(name).ok_or_else(|| {
             let found: String = name.chars().take(40).collect();
-            let want = "want ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096";
-            ReportedError::new(Reason::KeyAlgorithmUnsupported, format!("unknown key algorithm {found:?}; {want}"))
+            let want = "expected ecdsa-p256, ecdsa-p384, rsa-2048, rsa-3072 or rsa-4096";
+            ReportedError::new(Reason::KeyAlgorithmUnsupported, format!("unknown key algorithm {found:?}, {want}"))
         })
     }
 }
@@ -186,7 +186,7 @@ mod tests {
         }
         assert_eq!(KeyAlgorithm::default().to_string(), "ecdsa-p256");
         let error = "Ed25519".parse::<KeyAlgorithm>().unwrap_err();
-        assert!(error.to_string().starts_with("unknown key algorithm \"Ed25519\"; want ecdsa-p256"), "{error}");
+        assert!(error.to_string().starts_with("unknown key algorithm \"Ed25519\", expected ecdsa-p256"), "{error}");
     }
 
     #[test]

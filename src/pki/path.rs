@@ -29,7 +29,7 @@ pub enum ChainVerifyError {
     #[error("a certificate in the chain is not yet valid")]
     NotYetValid,
     /// SHA-1, MD5 or an unknown algorithm.
-    #[error("certificate {subject:?} is signed with {algorithm}; want RSA or ECDSA with SHA-256 or better")]
+    #[error("certificate {subject:?} is signed with {algorithm}, expected RSA or ECDSA with SHA-256 or better")]
     SignatureAlgorithm { subject: String, algorithm: String },
     #[error(transparent)]
     Other(ReportedError),
@@ -116,7 +116,7 @@ pub fn verify_chain(
     check_policies(&certificates).map_err(|message| other(Reason::ChainConstraintViolated, message))?;
     match usage {
         Some(usage) if !leaf.allows(usage) => {
-            Err(other(Reason::ChainUsageNotAllowed, format!("the leaf does not allow {usage}")))
+            Err(other(Reason::ChainUsageNotAllowed, format!("the certificate does not allow {usage}")))
         }
         Some(_) | None => Ok(()),
     }
@@ -161,14 +161,14 @@ fn signature_error(cause: SignatureError, certificate: &Certificate) -> ChainVer
     let subject = certificate.subject();
     let issuer = certificate.issuer();
     let unusable_key = |reason, kind| {
-        let want = "want RSA of 2048 to 8192 bits, or ECDSA on P-256, P-384 or P-521";
-        other(reason, format!("the key of CA {issuer:?} is {kind}; {want}"))
+        let want = "expected RSA of 2048 to 8192 bits, or ECDSA on P-256, P-384 or P-521";
+        other(reason, format!("the key of CA {issuer:?} is {kind}, {want}"))
     };
     match cause {
         // A trust anchor or intermediate has the issuer's name but another key.
         SignatureError::Invalid => other(
             Reason::ChainSignatureInvalid,
-            format!("the signature of {subject:?} is not by the key of {issuer:?}"),
+            format!("the signature of {subject:?} was not made with the key of {issuer:?}"),
         ),
         SignatureError::AlgorithmUnsupported(algorithm) => {
             ChainVerifyError::SignatureAlgorithm { subject: subject.to_owned(), algorithm }
@@ -436,6 +436,6 @@ mod tests {
         let [leaf, root] = testing::leaf_and_root("rsa1024-ca");
         let error = verify_chain(&leaf, &[], &[root], leaf.not_before(), None).unwrap_err();
         assert_eq!(error.reason(), Reason::KeyTooWeak);
-        assert!(error.to_string().starts_with("the key of CA \"CN=root\" is RSA of 1024 bits; want "), "{error}");
+        assert!(error.to_string().starts_with("the key of CA \"CN=root\" is RSA of 1024 bits, expected "), "{error}");
     }
 }

@@ -116,8 +116,8 @@ fn parse_blocks(text: &[u8], is_supported: fn(&PemLabel) -> bool) -> Result<Vec<
 pub(crate) fn describe_missing(wanted: &str, file: &[u8], blocks: &[PemBlock]) -> String {
     let other_der = file_form::is_der(file).then_some("it is DER that is encrypted or has other content");
     match file_form::unreadable_form(file).or(other_der) {
-        Some(form) if blocks.is_empty() => format!("no {wanted} in it: {form}"),
-        Some(_) | None => format!("no {wanted} in it"),
+        Some(form) if blocks.is_empty() => format!("no {wanted} found: {form}"),
+        Some(_) | None => format!("no {wanted} found"),
     }
 }
 
@@ -169,7 +169,8 @@ impl<'a> PemScanner<'a> {
         let Some((at, mark)) = found.min_by_key(|(at, _)| *at) else { return Ok(None) };
         let before = self.take(at + 2);
         let line = self.line;
-        let incomplete = || format!("line {line}: PEM boundary is incomplete; want five hyphens before and after it");
+        let incomplete =
+            || format!("line {line}: PEM boundary is incomplete, expected five hyphens before and after it");
         let before = before.strip_suffix(HYPHENS).ok_or_else(incomplete)?;
         self.take(mark.len() - 2);
         let label = find(self.text, HYPHENS).map(|end| self.take(end)).ok_or_else(incomplete)?;
@@ -260,7 +261,7 @@ mod tests {
     #[test]
     fn malformed_blocks_are_errors_with_a_line_number() {
         let check = |text: &str, want: &str| assert_eq!(read(&format!("{ONE}{text}")), want, "{text}");
-        let incomplete = "PEM boundary is incomplete; want five hyphens before and after it";
+        let incomplete = "PEM boundary is incomplete, expected five hyphens before and after it";
         check(&TWO[1..], &format!("line 4: {incomplete}"));
         check(&TWO.replace("-----\nd", "----\nd"), &format!("line 4: {incomplete}"));
         check(TWO.trim_end().trim_end_matches('-'), &format!("line 6: {incomplete}"));

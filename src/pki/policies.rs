@@ -39,7 +39,7 @@ pub(crate) fn check_policies(path: &[&Certificate]) -> Result<(), String> {
 impl PolicyState {
     fn add(&mut self, certificate: &Certificate, is_leaf: bool) -> Result<(), &'static str> {
         let x509 = certificate.parsed();
-        let malformed = |_| "has a malformed extension about policies";
+        let malformed = |_| "has a malformed policy extension";
         let constraints = x509.policy_constraints().map_err(malformed)?.map(|extension| extension.value);
         let require_after = constraints.and_then(|constraints| constraints.require_explicit_policy);
         let is_counted = is_leaf || !certificate.is_self_issued();

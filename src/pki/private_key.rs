@@ -60,14 +60,14 @@ impl PrivateKey {
             [(PrivateKeyFormat::Pkcs1, der)] => return Self::load(pkcs1_kind(der), der, "PKCS#1 (RSA)"),
             [(PrivateKeyFormat::Sec1, der)] => return Self::load(sec1_kind(der), der, "SEC1 (EC)"),
             [(PrivateKeyFormat::Encrypted, _)] => {
-                let message = "the private key is encrypted; want it without a password, as cert-manager writes it";
+                let message = "the private key is encrypted: provide it without a password, as cert-manager does";
                 (Reason::KeyEncrypted, message.to_owned())
             }
             [] => {
                 let found = pem::describe_missing("private key", pem, &blocks);
-                (Reason::KeyMissing, format!("{found}; want one PEM block BEGIN PRIVATE KEY"))
+                (Reason::KeyMissing, format!("{found}, expected one BEGIN PRIVATE KEY block in PEM format"))
             }
-            several => (Reason::KeyAmbiguous, format!("{} private keys in it; want one", several.len())),
+            several => (Reason::KeyAmbiguous, format!("found {} private keys, expected one", several.len())),
         };
         Err(ReportedError::new(reason, message))
     }
@@ -251,16 +251,16 @@ mod tests {
             let error = PrivateKey::from_pem(pem).unwrap_err();
             assert_eq!((error.reason().name(), error.to_string().as_str()), (reason, message));
         };
-        let encrypted = "the private key is encrypted; want it without a password, as cert-manager writes it";
+        let encrypted = "the private key is encrypted: provide it without a password, as cert-manager does";
         check(&fixture("encrypted.pkcs8"), "KeyEncrypted", encrypted);
         check(&fixture("encrypted.sec1"), "KeyEncrypted", encrypted);
-        let missing = "no private key in it; want one PEM block BEGIN PRIVATE KEY";
+        let missing = "no private key found, expected one BEGIN PRIVATE KEY block in PEM format";
         check(b"", "KeyMissing", missing);
         check(b"\xff binary \0", "KeyMissing", missing);
-        let other_der = "no private key in it: it is DER that is encrypted or has other content; want one PEM block \
-                         BEGIN PRIVATE KEY";
+        let other_der = "no private key found: it is DER that is encrypted or has other content, expected one BEGIN \
+            PRIVATE KEY block in PEM format";
         check(testing::root("a").certificate.der(), "KeyMissing", other_der);
-        check(&[P256_SEC1, RSA_PKCS1].concat(), "KeyAmbiguous", "2 private keys in it; want one");
+        check(&[P256_SEC1, RSA_PKCS1].concat(), "KeyAmbiguous", "found 2 private keys, expected one");
         let no_end = "line 4: PEM block has a BEGIN line and no matching END line";
         check(&P256_SEC1[..P256_SEC1.len() - 40], "KeyInvalid", no_end);
         let label = |from: &str, to: &str| String::from_utf8(P256_SEC1.to_vec()).unwrap().replace(from, to);
@@ -268,7 +268,7 @@ mod tests {
         check(
             &vec![b'x'; PrivateKey::MAX_PEM_BYTES + 1],
             "KeyTooLarge",
-            "key file of 1048577 bytes; want at most 1048576",
+            "key file has 1048577 bytes, expected at most 1048576",
         );
     }
 

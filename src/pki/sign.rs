@@ -93,8 +93,8 @@ impl CertificateAuthority {
         if key.public_key().is_empty() {
             // Such a key is not loaded, so it cannot be compared with the certificate.
             let reason = if key.kind().is_weak() { Reason::KeyTooWeak } else { Reason::KeyAlgorithmUnsupported };
-            let want = "want ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits";
-            return Err(SignError::new(reason, format!("the key of the CA is {}; {want}", key.kind())));
+            let want = "expected ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits";
+            return Err(SignError::new(reason, format!("the key of the CA is {}, {want}", key.kind())));
         }
         if !key.matches(&certificate) {
             let message = format!("the key does not belong to the CA certificate {subject:?}");
@@ -306,8 +306,8 @@ mod tests {
         check(&root.certificate, leaf.private_key(), "CaKeyMismatch", mismatch);
         check(&leaf.certificate, leaf.private_key(), "CaCertificateInvalid", "\"CN=node\" is not a CA certificate");
         let weak = PrivateKey::from_pem(include_bytes!("../../tests/fixtures/keys/rsa1024.pkcs1.pem")).unwrap();
-        let want = "want ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits";
-        check(&root.certificate, weak, "KeyTooWeak", &format!("the key of the CA is RSA of 1024 bits; {want}"));
+        let want = "expected ECDSA on P-256, P-384 or P-521, or RSA of 2048 to 8192 bits";
+        check(&root.certificate, weak, "KeyTooWeak", &format!("the key of the CA is RSA of 1024 bits, {want}"));
     }
 
     #[test]

@@ -94,7 +94,7 @@ fn pss_parameters(algorithm: &AlgorithmIdentifier<'_>) -> Result<RsaParameters, 
         other => return Err(format!("RSA-PSS with the hash {other}")),
     };
     if found.mask_gen_algorithm().map_err(|_| malformed())?.hash.to_id_string() != hash {
-        return Err("RSA-PSS with another hash for the mask than for the message".to_owned());
+        return Err("RSA-PSS with different hashes for the mask and the message".to_owned());
     }
     Ok(parameters.with_pss_salt_length(RsaPssSaltLength::Custom(salt_bytes)))
 }
@@ -158,7 +158,7 @@ mod tests {
         let unsupported = |name: &str| Err(SignatureError::AlgorithmUnsupported(name.to_owned()));
         check("pss-longest-salt", Ok(()));
         check("pss-ca-key", Ok(()));
-        check("pss-sha1-mask", unsupported("RSA-PSS with another hash for the mask than for the message"));
+        check("pss-sha1-mask", unsupported("RSA-PSS with different hashes for the mask and the message"));
         check("ed448-ca", unsupported("Ed448 (1.3.101.113)"));
         check("rsa1024-ca", Err(SignatureError::IssuerKeyWeak(KeyKind::Rsa { bits: 1024 })));
         let brainpool = KeyKind::EcdsaOther { curve: "brainpoolP256r1".to_owned() };

@@ -30,12 +30,12 @@ impl StorePassword {
         // from a file that contains nothing else, so a longer one is the wrong file.
         let length = password.chars().count();
         if !(6..=1024).contains(&length) {
-            return invalid(&format!("store password of {length} characters; want 6 to 1024"));
+            return invalid(&format!("the store password has {length} characters, expected 6 to 1024"));
         }
         // Java derives a PBES2 key from printable ASCII only (`getSecretKey failed: Password is not ASCII`).
         if !password.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
-            let want = "want letters, digits and punctuation";
-            return invalid(&format!("store password with a character that is not printable ASCII; {want}"));
+            let want = "expected letters, digits and punctuation";
+            return invalid(&format!("the store password contains a character that is not printable ASCII, {want}"));
         }
         Ok(Self(password))
     }
@@ -201,7 +201,7 @@ mod tests {
         let error = StorePassword::new(Zeroizing::new("12345".to_owned())).unwrap_err();
         assert_eq!(
             (error.reason().name(), error.to_string().as_str()),
-            ("StorePasswordInvalid", "store password of 5 characters; want 6 to 1024")
+            ("StorePasswordInvalid", "the store password has 5 characters, expected 6 to 1024")
         );
         let line_end = StorePassword::new(Zeroizing::new("secret\n".to_owned())).unwrap_err();
         let umlaut = StorePassword::new(Zeroizing::new("chängeit".to_owned())).unwrap_err();

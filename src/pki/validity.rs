@@ -39,7 +39,7 @@ impl RenewPoint {
     /// outage.
     pub fn from_percent(percent: u64) -> Result<Self, ReportedError> {
         let Ok(percent @ 10..=90) = u8::try_from(percent) else {
-            let message = format!("renew point of {percent} percent; want 10 to 90");
+            let message = format!("the renewal point is {percent} percent, expected 10 to 90");
             return Err(ReportedError::new(Reason::RenewPointOutOfRange, message));
         };
         Ok(Self(percent))
@@ -74,7 +74,7 @@ mod tests {
     fn shares_below_10_and_above_90_are_refused() {
         for percent in [0, 9, 91, 100, 1 << 40] {
             let error = RenewPoint::from_percent(percent).unwrap_err();
-            assert_eq!(error.to_string(), format!("renew point of {percent} percent; want 10 to 90"));
+            assert_eq!(error.to_string(), format!("the renewal point is {percent} percent, expected 10 to 90"));
         }
         for percent in [10, 90] {
             assert_eq!(RenewPoint::from_percent(percent), Ok(RenewPoint(u8::try_from(percent).unwrap())));

@@ -36,7 +36,7 @@ pub fn change_refusals<'a>(
     };
     for listener in listeners {
         let mut refuse = |reason, cause: String| {
-            let message = format!("listener {}: Kafka would keep the old leaf: {cause}", listener.name);
+            let message = format!("listener {}: Kafka would keep the old certificate: {cause}", listener.name);
             refusals.push(ReportedError::new(reason, message));
         };
         // As ConfigDef parses a boolean.
@@ -51,7 +51,7 @@ pub fn change_refusals<'a>(
             let missing = missing.join(", ");
             refuse(
                 Reason::LeafNamesMissing,
-                format!("the new leaf lacks {missing}, and ssl.allow.san.changes is not true"),
+                format!("the new certificate lacks {missing}, and ssl.allow.san.changes is not true"),
             );
         }
         // SslFactory.SslEngineValidator, which runs for the inter-broker listener only.
@@ -60,13 +60,13 @@ pub fn change_refusals<'a>(
         }
         if !is_trusted(new, old.anchors()) {
             let leaf = new.leaf().fingerprint().short();
-            let cause = format!("the installed trust anchors do not verify the new leaf {leaf}");
-            refuse(Reason::NewLeafNotTrusted, format!("{cause}; install trust anchors with both CAs first"));
+            let cause = format!("the installed trust anchors do not verify the new certificate {leaf}");
+            refuse(Reason::NewLeafNotTrusted, format!("{cause}: install trust anchors with both CAs first"));
         }
         if !is_trusted(old, new.anchors()) {
             // The old leaf must be replaced before its CA is removed from the trust anchors.
             let leaf = old.leaf().fingerprint().short();
-            let cause = format!("the new trust anchors do not verify leaf {leaf}, which is in use");
+            let cause = format!("the new trust anchors do not verify certificate {leaf}, which is in use");
             refuse(Reason::CurrentLeafNotTrusted, cause);
         }
     }
@@ -117,8 +117,8 @@ mod tests {
         let (old, new) = (bundle(&ca, &[&ca], "node", &["a"]), bundle(&ca, &[&ca], "other", &["a"]));
         let refusal = |listener| {
             format!(
-                "LeafSubjectChanged: listener {listener}: Kafka would keep the old leaf: the subject would change from \
-                 \"CN=node\" to \"CN=other\", and ssl.allow.dn.changes is not true"
+                "LeafSubjectChanged: listener {listener}: Kafka would keep the old certificate: the subject would \
+                 change from \"CN=node\" to \"CN=other\", and ssl.allow.dn.changes is not true"
             )
         };
         check("", &old, &new, &[&refusal("INTERNAL"), &refusal("EXTERNAL")]);
@@ -133,8 +133,8 @@ mod tests {
         let [few, many] = [&["a"][..], &["a", "b", "10.0.0.1"]].map(|hosts| bundle(&ca, &[&ca], "node", hosts));
         let refusal = |listener| {
             format!(
-                "LeafNamesMissing: listener {listener}: Kafka would keep the old leaf: the new leaf lacks 10.0.0.1, b, \
-                 and ssl.allow.san.changes is not true"
+                "LeafNamesMissing: listener {listener}: Kafka would keep the old certificate: the new certificate \
+                 lacks 10.0.0.1, b, and ssl.allow.san.changes is not true"
             )
         };
         check("", &few, &many, &[]);
@@ -146,10 +146,10 @@ mod tests {
     fn inter_broker_leaves_must_verify_each_other() {
         let (old_ca, new_ca) = (testing::root("old"), testing::root("new"));
         let of = |ca, trusted: &[&TestCertificate]| bundle(ca, trusted, "node", &["a"]);
-        let ahead = "NewLeafNotTrusted: listener INTERNAL: Kafka would keep the old leaf: the installed trust anchors \
-                     do not verify the new leaf <new>; install trust anchors with both CAs first";
-        let drops = "CurrentLeafNotTrusted: listener INTERNAL: Kafka would keep the old leaf: the new trust anchors do \
-                     not verify leaf <old>, which is in use";
+        let ahead = "NewLeafNotTrusted: listener INTERNAL: Kafka would keep the old certificate: the installed trust \
+            anchors do not verify the new certificate <new>: install trust anchors with both CAs first";
+        let drops = "CurrentLeafNotTrusted: listener INTERNAL: Kafka would keep the old certificate: the new trust \
+            anchors do not verify certificate <old>, which is in use";
         let old = of(&old_ca, &[&old_ca]);
         let both = of(&old_ca, &[&old_ca, &new_ca]);
         check("", &old, &of(&new_ca, &[&new_ca]), &[ahead, drops]);

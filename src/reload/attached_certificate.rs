@@ -52,7 +52,7 @@ pub(crate) fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut R
         Some(ChannelStore::Inline(text)) => {
             let message = format!(
                 "listener {listener}: the certificate is inline PEM in the properties, which Kafka cannot reload; a \
-                 new one needs a restart"
+                 new certificate requires a restart"
             );
             reader.add_finding(ReportedError::new(Reason::InlinePemNotReloadable, message));
             let location = listener.key("ssl.keystore");
@@ -72,7 +72,8 @@ pub(crate) fn read(listener: &ListenerName, stores: &ChannelStores, read: &mut R
     let anchors = in_store.or_else(|| reader.read_adjacent_anchors(stores)).unwrap_or_default();
     if anchors.is_empty() {
         let message = format!(
-            "listener {listener}: no trust anchors can be read; want a truststore, or ca.crt beside the keystore"
+            "listener {listener}: no trust anchors can be read: configure a truststore, or put ca.crt next to the \
+             keystore"
         );
         reader.add_finding(ReportedError::new(Reason::TrustAnchorsMissing, message));
     }
@@ -126,8 +127,8 @@ impl StoreReader<'_, '_> {
         let (crt_path, key_path, store_path) = (crt.display(), key.display(), store.display());
         let (Some(crt), Some(key)) = (self.read_optional_file(&crt), self.read_optional_file(&key)) else {
             let message = format!(
-                "the key in {store_path} cannot be read: {cause}; want PEM, JKS or PKCS12 with AES and its password \
-                 in the properties, or tls.crt and tls.key with the same leaf beside it"
+                "the key in {store_path} cannot be read: {cause}; use PEM, JKS or PKCS12 with AES and set its password \
+                 in the properties, or put tls.crt and tls.key with the same certificate next to it"
             );
             self.add_finding(ReportedError::new(Reason::StoreKeyUnreadable, message));
             return (None, in_store.unwrap_or_default());
@@ -137,14 +138,17 @@ impl StoreReader<'_, '_> {
             Some(in_store) if in_store.first() != pem_chain.first() => {
                 let [beside, leaf] = [&pem_chain, &in_store]
                     .map(|chain| chain.first().map_or("none".to_owned(), |leaf| leaf.fingerprint().short()));
-                let message = format!("{crt_path} holds leaf {beside}, and {store_path} holds leaf {leaf}");
+                let message =
+                    format!("{crt_path} contains certificate {beside}, but {store_path} contains certificate {leaf}");
                 self.add_finding(ReportedError::new(Reason::AdjacentPemMismatch, message));
                 return (None, in_store);
             }
             Some(in_store) => in_store,
             None => {
                 // Only a handshake can show whether the PEM files hold the leaf of the store.
-                let message = format!("{crt_path} is assumed to hold the leaf of {store_path}, which cannot be opened");
+                let message = format!(
+                    "{crt_path} is assumed to contain the same certificate as {store_path}, which cannot be opened"
+                );
                 self.add_finding(ReportedError::new(Reason::AdjacentPemNotVerified, message));
                 pem_chain
             }
@@ -189,7 +193,7 @@ impl StoreReader<'_, '_> {
             ChannelStoreFormat::Pkcs12 | ChannelStoreFormat::Jks if is_der => Some(StoreContent::Pkcs12(bytes)),
             format => {
                 let message =
-                    format!("store {path} is neither PEM nor PKCS12 nor JKS; its type in the properties is {format}");
+                    format!("store {path} is not in PEM, PKCS12 or JKS format; its type in the properties is {format}");
                 self.value_or_finding(Err(ReportedError::new(Reason::StoreTypeUnknown, message)))
             }
         }

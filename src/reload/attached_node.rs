@@ -214,11 +214,11 @@ mod tests {
         );
         let no_key = certificate.replace(", key", ", no key");
         let unreadable = "StoreKeyUnreadable: the key in /var/private/ssl/server.keystore.jks cannot be read: the \
-                          password is wrong, or the key is damaged; want PEM, JKS or PKCS12 with AES and its password in \
-                          the properties, or tls.crt and tls.key with the same leaf beside it";
+            password is wrong, or the key is damaged; use PEM, JKS or PKCS12 with AES and set its password in the \
+            properties, or put tls.crt and tls.key with the same certificate next to it";
         check("kubedb", &stores, &[&channels[..], &[&no_key, unreadable]].concat());
-        let differs = "AdjacentPemMismatch: /var/private/ssl/tls.crt holds leaf <ca>, and \
-                       /var/private/ssl/server.keystore.jks holds leaf <leaf>";
+        let differs = "AdjacentPemMismatch: /var/private/ssl/tls.crt contains certificate <ca>, but \
+            /var/private/ssl/server.keystore.jks contains certificate <leaf>";
         let short = |name: &str| {
             let pem = fixture(&format!("stores/{name}"));
             crate::pki::parse_pem(&pem).unwrap()[0].fingerprint().short()
@@ -250,9 +250,9 @@ mod tests {
                 "controller registration client Yes InlinePemNotReloadable",
                 "certificate controlplane-9090 of CONTROLPLANE-9090: no leaf, no key, 0 anchors",
                 "InlinePemNotReloadable: listener CONTROLPLANE-9090: the certificate is inline PEM in the properties, \
-                 which Kafka cannot reload; a new one needs a restart",
-                "TrustAnchorsMissing: listener CONTROLPLANE-9090: no trust anchors can be read; want a truststore, or \
-                 ca.crt beside the keystore",
+                 which Kafka cannot reload; a new certificate requires a restart",
+                "TrustAnchorsMissing: listener CONTROLPLANE-9090: no trust anchors can be read: configure a \
+                 truststore, or put ca.crt next to the keystore",
                 &through("keystore.certificate.chain"),
                 &through("keystore.key"),
                 &through("truststore.certificates"),
@@ -275,8 +275,8 @@ mod tests {
                 "certificate replication-9091 of REPLICATION-9091 CONTROLPLANE-9090: CN=demo-pods.demo.svc, key, 1 \
                  anchors",
                 "certificate tls-9093 of TLS-9093: CN=demo-pods.demo.svc, key, 0 anchors",
-                "TrustAnchorsMissing: listener TLS-9093: no trust anchors can be read; want a truststore, or ca.crt \
-                 beside the keystore",
+                "TrustAnchorsMissing: listener TLS-9093: no trust anchors can be read: configure a truststore, or put \
+                 ca.crt next to the keystore",
             ],
         );
     }
@@ -326,7 +326,7 @@ mod tests {
                 "certificate internal of INTERNAL CONTROLLER: CN=demo-pods.demo.svc, key, 1 anchors",
                 "certificate client of CLIENT: CN=demo-pods.demo.svc, key, 1 anchors",
                 "InlinePemNotReloadable: listener INTERNAL: the certificate is inline PEM in the properties, which \
-                 Kafka cannot reload; a new one needs a restart",
+                 Kafka cannot reload; a new certificate requires a restart",
             ],
         );
     }
@@ -359,8 +359,8 @@ mod tests {
                  is wrong, or it is encrypted with RC2 or triple DES"
             )
         };
-        let assumed = "AdjacentPemNotVerified: /etc/kafka/tls/tls.crt is assumed to hold the leaf of \
-                       /etc/kafka/tls/keystore.p12, which cannot be opened";
+        let assumed = "AdjacentPemNotVerified: /etc/kafka/tls/tls.crt is assumed to contain the same certificate as \
+            /etc/kafka/tls/keystore.p12, which cannot be opened";
         let [keystore, truststore] = ["keystore", "truststore"].map(not_opened);
         let want = [&channels[..], &[&keystore, assumed, &truststore]].concat();
         check("cert-manager", &old, &want);
@@ -404,13 +404,14 @@ mod tests {
             &[keystore],
             &[
                 "FileMissing: /etc/kafka/tls/ca.crt is missing",
-                "TrustAnchorsMissing: listener CONTROLLER: no trust anchors can be read; want a truststore, or ca.crt \
-                 beside the keystore",
+                "TrustAnchorsMissing: listener CONTROLLER: no trust anchors can be read: configure a truststore, or \
+                 put ca.crt next to the keystore",
             ],
         );
         check(
             &[(keystore.0, "tls.crt"), ca],
-            &["KeyMissing: /etc/kafka/tls/keystore.pem: no private key in it; want one PEM block BEGIN PRIVATE KEY"],
+            &["KeyMissing: /etc/kafka/tls/keystore.pem: no private key found, expected one BEGIN PRIVATE KEY block \
+                 in PEM format"],
         );
         check(
             &[(keystore.0, "=-----BEGIN CERTIFICATE-----\nMIIB"), ca],
@@ -429,13 +430,13 @@ mod tests {
         };
         assert_eq!(
             refused(b"broker.id=1"),
-            "NodePropertyMissing: /s does not describe a node: process.roles is missing; want the server.properties of \
-             a node in KRaft mode"
+            "NodePropertyMissing: /s does not describe a node: process.roles is missing, expected the \
+             server.properties of a node in KRaft mode"
         );
         assert_eq!(
             refused(b"a=\\u"),
-            "PropertiesInvalid: /s is not a properties file: line 1: \\u is not followed by four hexadecimal digits; \
-             want \\\\ for a backslash"
+            "PropertiesInvalid: /s is not a properties file: line 1: \\u is not followed by four hexadecimal digits: \
+             write \\\\ for a backslash"
         );
     }
 
@@ -469,13 +470,13 @@ mod tests {
             assert_eq!(found, want);
         };
         check(&in_use, &in_use, &ca, &[]);
-        let mismatch = "KeyMismatch: the key does not belong to leaf <leaf> (CN=demo-pods.demo.svc)";
+        let mismatch = "KeyMismatch: the key does not belong to certificate <leaf> (CN=demo-pods.demo.svc)";
         check(&in_use, &ca, &ca, &[mismatch]);
         let mut params = testing::leaf_params("demo-pods.demo.svc", &[HOST]);
         params.not_after = (testing::now() - Duration::from_secs(3600)).into();
         let expired = ca.sign(params);
-        let expired_at = "CertificateExpired: certificate CN=demo-pods.demo.svc expired at 2026-11-23T11:00:00Z; it is \
-                          2026-11-23T12:00:00Z now";
+        let expired_at = "CertificateExpired: certificate CN=demo-pods.demo.svc expired at 2026-11-23T11:00:00Z; the \
+            current time is 2026-11-23T12:00:00Z";
         check(&expired, &expired, &ca, &[expired_at]);
         let incomplete = "ChainIncomplete: the chain ends at CN=demo-pods.demo.svc, whose issuer CN=ca is neither in \
                           the chain nor in the truststore";
@@ -485,8 +486,8 @@ mod tests {
                          other principals (User:CN=demo-pods.demo.svc)";
         check(&other, &other, &ca, &[principal]);
         let host = leaf("demo-pods.demo.svc", "b");
-        let not_covered = "HostNotCovered: leaf <leaf> does not cover host \
-                           kafka-controller-0.demo-pods.demo.svc.cluster.local; it has b";
+        let not_covered = "HostNotCovered: certificate <leaf> does not cover host \
+            kafka-controller-0.demo-pods.demo.svc.cluster.local; it has b";
         check(&host, &host, &ca, &[not_covered]);
     }
 

@@ -130,9 +130,9 @@ pub enum NotReloadableCondition {
     ReleaseUnknown,
     #[error("the PEM text is in the properties, so there is no file to reload")]
     InlinePem,
-    #[error("{0} is a copy from the start of the pod, so a renewed Secret reaches only a new pod")]
+    #[error("{0} was copied when the pod started, so a renewed Secret reaches only a new pod")]
     FixedStore(String),
-    #[error("whether {0} reloads its files is not known")]
+    #[error("it is not known whether {0} reloads its files")]
     ForeignEngine(String),
 }
 
@@ -277,7 +277,7 @@ fn roles(properties: &NodeProperties) -> Result<ProcessRoles, ReportedError> {
         ["broker"] => Ok(ProcessRoles::Broker),
         ["controller"] => Ok(ProcessRoles::Controller),
         ["broker", "controller"] | ["controller", "broker"] => Ok(ProcessRoles::Combined),
-        _ => Err(invalid_property(KEY, &roles.join(","), "broker, controller, or both, each once")),
+        _ => Err(invalid_property(KEY, &roles.join(","), "broker, controller, or both, without duplicates")),
     }
 }
 
@@ -447,13 +447,13 @@ mod tests {
             let properties = NodeProperties::parse(lines.as_bytes()).unwrap();
             assert_eq!(NodeChannels::of(&properties, None).unwrap_err().to_string(), want);
         };
-        let want = "want the server.properties of a node in KRaft mode";
-        check("broker.id=1", &format!("process.roles is missing; {want}"));
-        check("process.roles=broker", &format!("node.id is missing; {want}"));
-        check("node.id=x", "node.id is \"x\"; want a whole number from 0 to 2147483647");
+        let want = "expected the server.properties of a node in KRaft mode";
+        check("broker.id=1", &format!("process.roles is missing, {want}"));
+        check("process.roles=broker", &format!("node.id is missing, {want}"));
+        check("node.id=x", "node.id is \"x\", expected a whole number from 0 to 2147483647");
         check(
             "node.id=1\nprocess.roles=broker,broker",
-            "process.roles is \"broker,broker\"; want broker, controller, or both, each once",
+            "process.roles is \"broker,broker\", expected broker, controller, or both, without duplicates",
         );
     }
 

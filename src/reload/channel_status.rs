@@ -127,9 +127,10 @@ impl<'a> TlsChannelEvaluator<'a> {
             ReloadMethod::AdminApi if self.listeners_have_reloaded() => {
                 self.status(LeafStatus::InUseUntilReconnect, self.observed.installed_leaf(&self.channel.listener), None)
             }
-            ReloadMethod::AdminApi => {
-                self.unknown_status(Reason::ListenersOutdated, "the listeners do not present the installed leaf yet")
-            }
+            ReloadMethod::AdminApi => self.unknown_status(
+                Reason::ListenersOutdated,
+                "the listeners do not present the installed certificate yet",
+            ),
             ReloadMethod::NotReloadable(reason) => self.status_since_start(reason),
         }
     }
@@ -209,7 +210,7 @@ impl<'a> TlsChannelEvaluator<'a> {
     fn behind_condition(&self, leaf: Fingerprint) -> Option<ReportedError> {
         let installed = self.observed.installed_leaf(&self.channel.listener)?.fingerprint;
         (installed != leaf)
-            .then(|| ReportedError::new(Reason::LeafOutdated, "it has not loaded the installed leaf yet"))
+            .then(|| ReportedError::new(Reason::LeafOutdated, "it has not loaded the installed certificate yet"))
     }
 
     fn unknown_status(&self, reason: Reason, message: &str) -> TlsChannelStatus<'a> {
@@ -243,14 +244,14 @@ impl fmt::Display for TlsChannelStatus<'_> {
         let leaf = self.leaf.filter(|_| presents_leaf).map(|leaf| leaf.short());
         let still = if self.leaf == self.installed { "" } else { "still " };
         match (self.leaf_status, leaf) {
-            (LeafStatus::Unknown, _) => write!(f, "which leaf the {channel} uses is not known")?,
-            (_, None) => write!(f, "{channel} presents no leaf")?,
-            (LeafStatus::Served, Some(leaf)) => write!(f, "{channel} {still}serves leaf {leaf}")?,
-            (LeafStatus::Loaded, Some(leaf)) => write!(f, "{channel} {still}has leaf {leaf} loaded")?,
+            (LeafStatus::Unknown, _) => write!(f, "it is not known which certificate the {channel} uses")?,
+            (_, None) => write!(f, "{channel} presents no certificate")?,
+            (LeafStatus::Served, Some(leaf)) => write!(f, "{channel} {still}serves certificate {leaf}")?,
+            (LeafStatus::Loaded, Some(leaf)) => write!(f, "{channel} {still}has certificate {leaf} loaded")?,
             (LeafStatus::InUseUntilReconnect, Some(leaf)) => {
-                write!(f, "from its next connection on, {channel} uses leaf {leaf}")?;
+                write!(f, "{channel} uses certificate {leaf} for new connections")?;
             }
-            (LeafStatus::InUseUntilRestart, Some(leaf)) => write!(f, "{channel} {still}uses leaf {leaf}")?,
+            (LeafStatus::InUseUntilRestart, Some(leaf)) => write!(f, "{channel} {still}uses certificate {leaf}")?,
         }
         if let (Some(not_after), true) = (self.not_after, presents_leaf) {
             write!(f, ", valid until {}", timestamp(not_after))?;
@@ -376,15 +377,15 @@ mod tests {
     #[test]
     fn raft_client_keeps_the_leaf_from_kafkas_start() {
         let start = || vec![installed("a", 10, "t"), kafka_stopped(), kafka_running(), served("a", 10)];
-        let raft = "RaftClientNotReloadable: raft client uses leaf a, valid until 2026-11-23T22:00:00Z; Kafka must be \
-                    restarted by then";
+        let raft = "RaftClientNotReloadable: raft client uses certificate a, valid until 2026-11-23T22:00:00Z; Kafka \
+            must be restarted by then";
         check(
             start(),
             &[
-                "served: listener CONTROLLER serves leaf a, valid until 2026-11-23T22:00:00Z",
+                "served: listener CONTROLLER serves certificate a, valid until 2026-11-23T22:00:00Z",
                 raft,
-                "in use until reconnect: from its next connection on, controller registration client uses leaf a, \
-                 valid until 2026-11-23T22:00:00Z",
+                "in use until reconnect: controller registration client uses certificate a for new connections, valid \
+                 until 2026-11-23T22:00:00Z",
             ],
         );
         let renewed = [start(), vec![installed("b", 20, "t")]].concat();
@@ -392,26 +393,26 @@ mod tests {
         check(
             renewed.clone(),
             &[
-                "LeafOutdated: listener CONTROLLER still serves leaf a, valid until 2026-11-23T22:00:00Z",
+                "LeafOutdated: listener CONTROLLER still serves certificate a, valid until 2026-11-23T22:00:00Z",
                 &still,
-                "ListenersOutdated: which leaf the controller registration client uses is not known",
+                "ListenersOutdated: it is not known which certificate the controller registration client uses",
             ],
         );
         check(
             [renewed, vec![served("b", 20)]].concat(),
             &[
-                "served: listener CONTROLLER serves leaf b, valid until 2026-11-24T08:00:00Z",
+                "served: listener CONTROLLER serves certificate b, valid until 2026-11-24T08:00:00Z",
                 &still,
-                "in use until reconnect: from its next connection on, controller registration client uses leaf b, \
-                 valid until 2026-11-24T08:00:00Z",
+                "in use until reconnect: controller registration client uses certificate b for new connections, valid \
+                 until 2026-11-24T08:00:00Z",
             ],
         );
     }
 
     #[test]
     fn unobserved_start_gives_the_earliest_deadline() {
-        let want = "KafkaStartNotObserved: which leaf the raft client uses is not known; Kafka must be restarted by \
-                    2026-11-23T22:00:00Z";
+        let want = "KafkaStartNotObserved: it is not known which certificate the raft client uses; Kafka must be \
+            restarted by 2026-11-23T22:00:00Z";
         let observed =
             after(StartNote::default(), vec![installed("a", 10, "t"), kafka_running(), installed("b", 20, "t")]);
         assert_eq!(messages(&node(""), &observed)[1], want);
@@ -419,7 +420,10 @@ mod tests {
             StartNote::default(),
             vec![installed("a", 10, "t"), kafka_running(), kafka_stopped(), installed("a", 10, "t")],
         );
-        assert_eq!(messages(&node(""), &stopped)[1], "KafkaNotRunning: which leaf the raft client uses is not known");
+        assert_eq!(
+            messages(&node(""), &stopped)[1],
+            "KafkaNotRunning: it is not known which certificate the raft client uses"
+        );
     }
 
     #[test]
@@ -435,15 +439,15 @@ mod tests {
             kafka_running(),
             installed("c", 30, "t"),
         ];
-        assert_eq!(raft(during.to_vec()), uses("still uses leaf a", "2026-11-23T22:00:00Z"));
+        assert_eq!(raft(during.to_vec()), uses("still uses certificate a", "2026-11-23T22:00:00Z"));
         // A leaf that was replaced an hour before Kafka stopped cannot have been read at this start.
         let before = [installed("a", 10, "t"), installed("b", 20, "t"), kafka_stopped(), kafka_running()];
-        assert_eq!(raft(before.to_vec()), uses("uses leaf b", "2026-11-24T08:00:00Z"));
+        assert_eq!(raft(before.to_vec()), uses("uses certificate b", "2026-11-24T08:00:00Z"));
         let mut observed = ChannelObservations::new(StartNote::default());
         for (observation, minute) in before.into_iter().zip(0..) {
             observation(&mut observed, at(0) + Duration::from_secs(60 * minute));
         }
-        assert_eq!(messages(&node(""), &observed)[1], uses("still uses leaf a", "2026-11-23T22:00:00Z"));
+        assert_eq!(messages(&node(""), &observed)[1], uses("still uses certificate a", "2026-11-23T22:00:00Z"));
     }
 
     #[test]
@@ -470,12 +474,12 @@ mod tests {
         };
         assert_eq!(
             raft(vec![installed("b", 20, "t"), kafka_running()]),
-            "RaftClientNotReloadable: raft client still uses leaf a, valid until 2026-11-23T22:00:00Z; Kafka must be \
-             restarted by then"
+            "RaftClientNotReloadable: raft client still uses certificate a, valid until 2026-11-23T22:00:00Z; Kafka \
+             must be restarted by then"
         );
         assert_eq!(
             raft(vec![installed("b", 20, "t"), kafka_stopped(), kafka_running()]),
-            "RaftClientNotReloadable: raft client uses leaf b, valid until 2026-11-24T08:00:00Z; Kafka must be \
+            "RaftClientNotReloadable: raft client uses certificate b, valid until 2026-11-24T08:00:00Z; Kafka must be \
              restarted by then"
         );
     }
@@ -487,21 +491,21 @@ mod tests {
             assert_eq!(messages(&node, &after(StartNote::default(), observations))[1], want);
         };
         let start = vec![installed("a", 10, "t"), kafka_stopped(), kafka_running()];
-        check(start.clone(), "EngineReportMissing: which leaf the raft client uses is not known");
+        check(start.clone(), "EngineReportMissing: it is not known which certificate the raft client uses");
         let loaded_a = [start, vec![loaded("a", "t")]].concat();
-        check(loaded_a.clone(), "loaded: raft client has leaf a loaded, valid until 2026-11-23T22:00:00Z");
+        check(loaded_a.clone(), "loaded: raft client has certificate a loaded, valid until 2026-11-23T22:00:00Z");
         let renewed = [loaded_a, vec![installed("b", 20, "c")]].concat();
         check(
             renewed.clone(),
-            "LeafOutdated: raft client still has leaf a loaded, valid until 2026-11-23T22:00:00Z; it does not use the \
-             installed trust anchors",
+            "LeafOutdated: raft client still has certificate a loaded, valid until 2026-11-23T22:00:00Z; it does not \
+             use the installed trust anchors",
         );
         check(
             [renewed.clone(), vec![loaded("b", "c")]].concat(),
-            "loaded: raft client has leaf b loaded, valid until 2026-11-24T08:00:00Z",
+            "loaded: raft client has certificate b loaded, valid until 2026-11-24T08:00:00Z",
         );
         let stopped = [renewed, vec![loaded("b", "c"), kafka_stopped()]].concat();
-        check(stopped, "EngineReportMissing: which leaf the raft client uses is not known");
+        check(stopped, "EngineReportMissing: it is not known which certificate the raft client uses");
     }
 
     #[test]
@@ -510,15 +514,15 @@ mod tests {
         let observed = after(StartNote::default(), start);
         assert_eq!(
             messages(&node(""), &observed)[1],
-            "RaftClientNotReloadable: raft client uses leaf a, valid until 2026-11-23T22:00:00Z; it does not use the \
-             installed trust anchors; Kafka must be restarted by then"
+            "RaftClientNotReloadable: raft client uses certificate a, valid until 2026-11-23T22:00:00Z; it does not \
+             use the installed trust anchors; Kafka must be restarted by then"
         );
         let login =
             node("listener.security.protocol.map=CONTROLLER:SASL_SSL\nsasl.mechanism.controller.protocol=PLAIN");
         assert_eq!(
             messages(&login, &observed)[1],
-            "RaftClientNotReloadable: raft client presents no leaf; it does not use the installed trust anchors; Kafka \
-             must be restarted by 2027-01-04T04:00:00Z"
+            "RaftClientNotReloadable: raft client presents no certificate; it does not use the installed trust \
+             anchors; Kafka must be restarted by 2027-01-04T04:00:00Z"
         );
         let deadlines = channel_statuses(&login, &observed).into_iter().filter_map(|one| one.restart_needed_by);
         assert_eq!(deadlines.min(), Some(at(1000)));
@@ -534,10 +538,10 @@ mod tests {
         assert_eq!(
             messages(&inline, &observed)[..2],
             [
-                "InlinePemNotReloadable: listener CONTROLLER still serves leaf a, valid until 2026-11-23T22:00:00Z; \
-                 Kafka must be restarted by then",
-                "InlinePemNotReloadable: raft client still uses leaf a, valid until 2026-11-23T22:00:00Z; Kafka must \
-                 be restarted by then",
+                "InlinePemNotReloadable: listener CONTROLLER still serves certificate a, valid until \
+                 2026-11-23T22:00:00Z; Kafka must be restarted by then",
+                "InlinePemNotReloadable: raft client still uses certificate a, valid until 2026-11-23T22:00:00Z; Kafka \
+                 must be restarted by then",
             ]
         );
     }

@@ -85,7 +85,7 @@ impl ReferenceResolver<'_, '_> {
     /// `place` is `path:key`. The message of an error continues a sentence about the provider.
     fn resolve_reference(&mut self, class: &str, place: &str) -> Result<Zeroizing<String>, ReportedError> {
         let Some(remaining) = self.remaining.checked_sub(1) else {
-            let message = format!("beyond the limit of {MAX_REFERENCES} references");
+            let message = format!("which exceeds the limit of {MAX_REFERENCES} references");
             return Err(ReportedError::new(Reason::ConfigProviderLimitExceeded, message));
         };
         self.remaining = remaining;
@@ -191,7 +191,7 @@ mod tests {
             "${file:/bad:a}",
             &format!(
                 "PropertiesInvalid: {through} file, whose file /bad is not a properties file: line 1: \\u is not \
-                 followed by four hexadecimal digits; want \\\\ for a backslash"
+                 followed by four hexadecimal digits: write \\\\ for a backslash"
             ),
         );
     }
@@ -201,10 +201,8 @@ mod tests {
         let (_, unresolved) = resolved(&format!("ssl.key.password={}", "${file:/p:a}".repeat(129)));
         assert_eq!(
             unresolved,
-            [
-                "ConfigProviderLimitExceeded: ssl.key.password is read through config provider file, beyond the limit of \
-                 128 references"
-            ]
+            ["ConfigProviderLimitExceeded: ssl.key.password is read through config provider file, which exceeds the \
+                limit of 128 references"]
         );
     }
 }

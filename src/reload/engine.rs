@@ -124,7 +124,7 @@ fn parse_states<'a>(
     if states.len() != wanted {
         // Without all states, the report does not describe the whole node.
         let found = states.len();
-        let message = format!("the engine's report has {found} states; want the {wanted} that it counts");
+        let message = format!("the engine's report has {found} states, but declares {wanted}");
         return Err(ReportedError::new(Reason::EngineReportIncomplete, message));
     }
     Ok(states)
@@ -221,7 +221,7 @@ mod tests {
         };
         check(b"", "line 1 of the engine's report: EOF");
         check(b"\xff\xfe", "line 1 of the engine's report: expected value");
-        check(b"{\"process\":\"p\",\"lines\":2}\n", "the engine's report has 0 states; want the 2");
+        check(b"{\"process\":\"p\",\"lines\":2}\n", "the engine's report has 0 states, but declares 2");
         check(b"{\"process\":\"p\",\"lines\":18446744073709551615}", "the engine's report has 0 states");
         check(b"{\"process\":\"\x1b[2J\",\"lines\":0}", "line 1 of the engine's report");
         check(b"{\"process\":\"p\"}", "line 1 of the engine's report: missing field `lines`");

@@ -286,10 +286,13 @@ mod tests {
     #[test]
     fn invalid_properties_are_refused_with_their_key() {
         let check = |lines: &str, want: &str| assert_eq!(found(lines).unwrap_err(), want, "{lines}");
-        check("a=b", "NodePropertyMissing: listeners is missing; want the server.properties of a node in KRaft mode");
+        check(
+            "a=b",
+            "NodePropertyMissing: listeners is missing, expected the server.properties of a node in KRaft mode",
+        );
         check(
             "listeners=SSL:9092",
-            "NodePropertyInvalid: listeners is \"SSL:9092\"; want name://host:port with a port from 1 to 65535",
+            "NodePropertyInvalid: listeners is \"SSL:9092\", expected name://host:port with a port from 1 to 65535",
         );
         check(
             "listeners=OWN://:9092",
@@ -297,11 +300,12 @@ mod tests {
         );
         check(
             "listeners=SSL://:1\nssl.client.auth=yes",
-            "NodePropertyInvalid: listener.name.ssl.ssl.client.auth is \"yes\"; want required, requested or none",
+            "NodePropertyInvalid: listener.name.ssl.ssl.client.auth is \"yes\", expected required, requested or none",
         );
         check(
             "listeners=SSL://:1\nnum.network.threads=0",
-            "NodePropertyInvalid: listener.name.ssl.num.network.threads is \"0\"; want a whole number from 1 to 1024",
+            "NodePropertyInvalid: listener.name.ssl.num.network.threads is \"0\", expected a whole number from 1 to \
+             1024",
         );
     }
 }

@@ -211,7 +211,7 @@ fn controller_error(error: &ConnectionError, node_id: NodeId, release: Option<Ka
     if !is_unknown_id || release.is_some_and(|release| release.is_at_least(4, 3)) {
         return reload_error(error);
     }
-    let message = "is a controller of a dynamic quorum; Kafka reloads it only from release 4.3 on";
+    let message = "is a controller of a dynamic quorum; reloading it requires Kafka 4.3 or later";
     ReportedError::new(Reason::RestartNeeded, format!("node {node_id} {message}")).with_source(error)
 }
 
@@ -239,7 +239,7 @@ pub fn read_node(path: &Path, release: Option<KafkaVersion>) -> Result<AttachedN
     });
     read.unwrap_or_else(|| {
         let name = path.display();
-        let message = format!("the files that {name} names changed {MAX_READS} times while they were read");
+        let message = format!("the files referenced by {name} changed {MAX_READS} times while they were read");
         Err(ReportedError::new(Reason::StoresChanging, message))
     })
 }
@@ -277,7 +277,7 @@ mod tests {
         let error = controller_error(&rejection(ErrorCode::BROKER_ID_NOT_REGISTERED), node_id, old);
         assert_eq!(
             error.to_string(),
-            "node 7 is a controller of a dynamic quorum; Kafka reloads it only from release 4.3 on"
+            "node 7 is a controller of a dynamic quorum; reloading it requires Kafka 4.3 or later"
         );
     }
 

@@ -57,14 +57,14 @@ impl NodeProperties {
 }
 
 pub(crate) fn missing_property(key: &str) -> ReportedError {
-    let message = format!("{key} is missing; want the server.properties of a node in KRaft mode");
+    let message = format!("{key} is missing, expected the server.properties of a node in KRaft mode");
     ReportedError::new(Reason::NodePropertyMissing, message)
 }
 
 /// For a value that Kafka rejects too. It is cut to 80 characters, because it is untrusted input.
 pub(crate) fn invalid_property(key: &str, value: &str, wanted: &str) -> ReportedError {
     let value: String = value.chars().take(80).collect();
-    ReportedError::new(Reason::NodePropertyInvalid, format!("{key} is {value:?}; want {wanted}"))
+    ReportedError::new(Reason::NodePropertyInvalid, format!("{key} is {value:?}, expected {wanted}"))
 }
 
 impl ListenerName {

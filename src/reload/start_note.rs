@@ -144,7 +144,7 @@ impl StartNote {
     /// Kafka counts as not observed.
     pub fn decode(bytes: &[u8]) -> Result<Self, ReportedError> {
         if bytes.len() > MAX_BYTES {
-            let message = format!("the start note has {} bytes; want at most {MAX_BYTES}", bytes.len());
+            let message = format!("the start note has {} bytes, expected at most {MAX_BYTES}", bytes.len());
             return Err(ReportedError::new(Reason::StartNoteTooLarge, message));
         }
         let invalid = |message: String| ReportedError::new(Reason::StartNoteInvalid, message);

@@ -183,20 +183,24 @@ impl fmt::Display for ListenerReport {
         let want = self.want.short();
         write!(f, "listener {} ", self.listener)?;
         match &self.verdict {
-            ListenerVerdict::Served => write!(f, "serves leaf {want}"),
-            ListenerVerdict::PreviousLeaf(leaf) => write!(f, "still presents leaf {}; want {want}", leaf.short()),
+            ListenerVerdict::Served => write!(f, "serves certificate {want}"),
+            ListenerVerdict::PreviousLeaf(leaf) => {
+                write!(f, "still presents certificate {}, expected {want}", leaf.short())
+            }
             ListenerVerdict::MixedLeaves(leaf) => {
-                write!(f, "presents leaf {} on some connections; want {want}", leaf.short())
+                write!(f, "presents certificate {} on some connections, expected {want}", leaf.short())
             }
-            ListenerVerdict::UnknownLeaf(leaf) => write!(f, "presents unknown leaf {}; want {want}", leaf.short()),
+            ListenerVerdict::UnknownLeaf(leaf) => {
+                write!(f, "presents unknown certificate {}, expected {want}", leaf.short())
+            }
             ListenerVerdict::OtherChain => {
-                write!(f, "presents leaf {want} without the chain that was installed with it")
+                write!(f, "presents certificate {want} without the chain that was installed with it")
             }
-            ListenerVerdict::NewLeafBroken(error) => write!(f, "has leaf {want}, but handshakes fail: {error}"),
+            ListenerVerdict::NewLeafBroken(error) => write!(f, "has certificate {want}, but handshakes fail: {error}"),
             ListenerVerdict::ConnectionRefused(error) | ListenerVerdict::Unreachable(error) => {
-                write!(f, "is unreachable, so leaf {want} is not verified: {error}")
+                write!(f, "is unreachable, so certificate {want} is not verified: {error}")
             }
-            ListenerVerdict::TimedOut(error) => write!(f, "did not present leaf {want} in time: {error}"),
+            ListenerVerdict::TimedOut(error) => write!(f, "did not present certificate {want} in time: {error}"),
         }
     }
 }
@@ -293,32 +297,35 @@ mod tests {
     fn reports_name_the_listener_and_both_leaves() {
         let (old, new) = (of("old").short(), of("new").short());
         for (verdict, want) in [
-            (ListenerVerdict::Served, format!("listener INTERNAL serves leaf {new}")),
+            (ListenerVerdict::Served, format!("listener INTERNAL serves certificate {new}")),
             (
                 ListenerVerdict::PreviousLeaf(of("old")),
-                format!("listener INTERNAL still presents leaf {old}; want {new}"),
+                format!("listener INTERNAL still presents certificate {old}, expected {new}"),
             ),
             (
                 ListenerVerdict::MixedLeaves(of("old")),
-                format!("listener INTERNAL presents leaf {old} on some connections; want {new}"),
+                format!("listener INTERNAL presents certificate {old} on some connections, expected {new}"),
             ),
             (
                 ListenerVerdict::UnknownLeaf(of("old")),
-                format!("listener INTERNAL presents unknown leaf {old}; want {new}"),
+                format!("listener INTERNAL presents unknown certificate {old}, expected {new}"),
             ),
             (
                 ListenerVerdict::OtherChain,
-                format!("listener INTERNAL presents leaf {new} without the chain that was installed with it"),
+                format!("listener INTERNAL presents certificate {new} without the chain that was installed with it"),
             ),
             (
                 ListenerVerdict::NewLeafBroken(error()),
-                format!("listener INTERNAL has leaf {new}, but handshakes fail: so"),
+                format!("listener INTERNAL has certificate {new}, but handshakes fail: so"),
             ),
             (
                 ListenerVerdict::Unreachable(error()),
-                format!("listener INTERNAL is unreachable, so leaf {new} is not verified: so"),
+                format!("listener INTERNAL is unreachable, so certificate {new} is not verified: so"),
             ),
-            (ListenerVerdict::TimedOut(error()), format!("listener INTERNAL did not present leaf {new} in time: so")),
+            (
+                ListenerVerdict::TimedOut(error()),
+                format!("listener INTERNAL did not present certificate {new} in time: so"),
+            ),
         ] {
             let report = ListenerReport { listener: "INTERNAL".to_owned(), want: of("new"), verdict };
             assert_eq!(report.to_string(), want);

@@ -130,7 +130,7 @@ impl RenewalState {
     fn mark_rolled_back(&mut self, role: StoreRole) {
         match (role, &self.unverified_leaf, &self.unverified_truststore) {
             (StoreRole::Keystore, UnverifiedLeaf::Broken(error), _) => {
-                let message = format!("{}; the previous leaf was restored", error.message);
+                let message = format!("{}; the previous certificate was restored", error.message);
                 let error = RenewalError::new(error.reason, message);
                 self.rolled_back = self.installed.map(|leaf| (leaf, error.clone()));
                 self.unverified_leaf = UnverifiedLeaf::RolledBack(error);
@@ -184,7 +184,8 @@ impl RenewalState {
         });
         let Some(((leaf, _), _)) = outdated else { return Some(RenewalTask::CheckPeers) };
         let message = format!(
-            "leaf {} of the source is due for renewal and older than the installed one; an ordered renewal installs it",
+            "certificate {} from the source is due for renewal and older than the installed certificate: to install it \
+             anyway, request a renewal",
             leaf.fingerprint.short()
         );
         self.schedule_retry(policy, RenewalTask::Preflight, RenewalError::source_not_renewed(message), now)
@@ -217,7 +218,7 @@ impl RenewalState {
         self.record_result(ending, now);
         // For example from a CA that expires soon. Renewing again immediately would not give a longer lifetime.
         if is_new && self.is_due(policy, now) && policy.issuance == LeafIssuance::OnRequest {
-            let message = "the source issued a leaf that is already due for renewal";
+            let message = "the source issued a certificate that is already due for renewal";
             return self.schedule_retry(
                 policy,
                 RenewalTask::Fetch,

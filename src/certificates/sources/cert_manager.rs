@@ -227,7 +227,7 @@ impl CertManagerClient {
                 // The way out comes before the cause, which may be long enough to be cut off.
                 let message = format!(
                     "CertificateRequest {name} is not ready after {within_s} s (if the issuer works and no approval is \
-                     outstanding, delete the request; another one follows): {cause}"
+                     pending, delete the request, and kraftlet creates a new one): {cause}"
                 );
                 return Err(SourceError::retryable(Reason::CertificateRequestPending, message));
             }

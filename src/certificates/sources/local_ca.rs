@@ -100,7 +100,8 @@ impl LocalCa {
             Ok(bytes) => bytes,
             Err(SmallFileError::Missing) if public.is_empty() => return Ok(None),
             Err(SmallFileError::Missing) => {
-                let message = format!("{certificate_file} exists and {key_file} does not; restore it from a backup");
+                let message =
+                    format!("{certificate_file} exists but {key_file} does not: restore the key from a backup");
                 return Err(SourceError::new(Reason::CaKeyMissing, message));
             }
             Err(error) => return Err(error.at(&key_path)),
@@ -113,7 +114,7 @@ impl LocalCa {
                 let found = format!("{key_file} contains no certificate and {certificate_file} does not exist");
                 return Err(SourceError::new(
                     Reason::CaCertificateMissing,
-                    format!("{found}; restore it from a backup"),
+                    format!("{found}: restore the certificate from a backup"),
                 ));
             }
             (Some(own), Some(copy)) if own != *copy => {

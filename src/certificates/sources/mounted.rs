@@ -62,9 +62,9 @@ impl MountedFolder {
             // If other files are missing too, the Secret does not exist yet, and a missing CA has no meaning.
             (Err(error @ (SmallFileError::Missing | SmallFileError::Empty)), None) if errors.is_empty() => {
                 let message = format!(
-                    "{} {error}; want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a \
-                     file that the setting certificates.<name>.trust lists (mount a ConfigMap, a Bundle of trust-manager \
-                     or a ClusterTrustBundle in Kafka's container)",
+                    "{} {error}: put a CA certificate in it or, if the issuer provides none (ACME, Vault), in a file \
+                     listed in the setting certificates.<name>.trust (mount a ConfigMap, a trust-manager Bundle or a \
+                     ClusterTrustBundle in Kafka's container)",
                     ca.display()
                 );
                 Err(SourceError::retryable(error.reason(), message))
@@ -192,15 +192,15 @@ mod tests {
         assert!(error.to_string().contains("Keep your keystores"), "{error}");
         filled(home.path());
         write(home.path(), "ca.crt", "");
-        let advice = "want a CA certificate in it or, where the issuer provides none (ACME, Vault), in a file that the \
-                      setting certificates.<name>.trust lists (mount a ConfigMap, a Bundle of trust-manager or a \
-                      ClusterTrustBundle in Kafka's container)";
-        check(&format!("DIR/ca.crt is empty; {advice}"), "FileEmpty", true);
+        let advice = "put a CA certificate in it or, if the issuer provides none (ACME, Vault), in a file listed in \
+            the setting certificates.<name>.trust (mount a ConfigMap, a trust-manager Bundle or a ClusterTrustBundle \
+            in Kafka's container)";
+        check(&format!("DIR/ca.crt is empty: {advice}"), "FileEmpty", true);
         fs::remove_file(home.path().join("ca.crt")).unwrap();
-        check(&format!("DIR/ca.crt is missing; {advice}"), "FileMissing", true);
+        check(&format!("DIR/ca.crt is missing: {advice}"), "FileMissing", true);
         fs::copy(home.path().join("tls.key"), home.path().join("ca.crt")).unwrap();
         check(
-            "DIR/ca.crt: line 1: a private key in a file of public certificates; want certificates only",
+            "DIR/ca.crt: line 1: found a private key in a file of public certificates, expected certificates only",
             "PrivateKeyExposed",
             false,
         );
@@ -209,8 +209,11 @@ mod tests {
         write(home.path(), "tls.crt", "hello");
         let error = MountedFolder::new(home.path()).fetch(&spec(), testing::now()).unwrap_err();
         let text = error.to_string().replace(&at, "DIR");
-        assert!(text.contains("DIR/tls.crt: no certificate in it; want PEM blocks BEGIN CERTIFICATE; "), "{text}");
-        assert!(text.contains("DIR/tls.key: the private key is encrypted; "), "{text}");
+        assert!(
+            text.contains("DIR/tls.crt: no certificate found, expected BEGIN CERTIFICATE blocks in PEM format; "),
+            "{text}"
+        );
+        assert!(text.contains("DIR/tls.key: the private key is encrypted: "), "{text}");
         assert!(
             text.contains("DIR/ca.crt: line 1: the certificate cannot be parsed: not an X.509 certificate: "),
             "{text}"

@@ -123,7 +123,7 @@ impl SignerClient {
     }
 
     fn require_access(&self, access: Option<ClientAccess>) -> Result<ClientAccess, SourceError> {
-        access.ok_or_else(|| self.invalid_response(&"it has no addresses of brokers"))
+        access.ok_or_else(|| self.invalid_response(&"it contains no broker addresses"))
     }
 
     fn sign(
@@ -172,7 +172,7 @@ impl SignerClient {
             let (status, response) =
                 timeout_at(deadline, self.send_once(request, deadline)).await.map_err(|_| {
                     let message =
-                        format!("the signer at {} does not answer within {} s", self.address, within.as_secs());
+                        format!("the signer at {} did not respond within {} s", self.address, within.as_secs());
                     SourceError::retryable(Reason::SignerNotResponding, message)
                 })??;
             if status == 200 {
@@ -245,8 +245,9 @@ impl SignerClient {
             }
         }
         if roots.is_empty() {
-            let message =
-                format!("{SIGNER_CA} is not set; want the CA of the signer's certificate, which injection sets");
+            let message = format!(
+                "{SIGNER_CA} is not set, expected the CA of the signer's certificate (injection normally sets it)"
+            );
             return Err(SourceError::new(Reason::SignerCaMissing, message));
         }
         let config = ClientConfig::builder_with_provider(pki::crypto_provider())
@@ -257,7 +258,7 @@ impl SignerClient {
 
     /// The server is not the signer, or its CA is not trusted.
     fn no_tls(&self, error: &dyn Error) -> SourceError {
-        let message = format!("no TLS connection to the signer at {}", self.address);
+        let message = format!("cannot establish a TLS connection to the signer at {}", self.address);
         SourceError::retryable(Reason::SignerNotTrusted, message).with_source(error)
     }
 
