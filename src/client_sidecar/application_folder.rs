@@ -162,7 +162,7 @@ impl ClientFolder {
             Ok(())
         };
         remove().map_err(|error| {
-            let message = format!("cannot remove the former CAs from {}", folder.display());
+            let message = format!("cannot remove the old CAs from {}", folder.display());
             ReportedError::retryable(Reason::ClientFilesNotWritten, message).with_source(&error)
         })
     }

@@ -33,7 +33,7 @@ impl RenewalFailures {
 fn describe(error: &ReportedError) -> BoundedText {
     let mut text = error_chain(error);
     if error.reason() == Reason::SignerNotTrusted {
-        text += "; if kraftlet was installed again after this pod was created, delete the pod";
+        text += "; if kraftlet was reinstalled after this pod was created, delete the pod";
     }
     BoundedText::new(text)
 }

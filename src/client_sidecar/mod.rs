@@ -37,9 +37,9 @@ use crate::{pki, program};
 
 #[derive(Debug, Args)]
 #[command(after_help = "The annotation kraftlet.dev/client adds this command to a pod (docs/how-to/applications.md). \
-It tries again until the signer issues a certificate, also with --once.")]
+It retries until the signer issues a certificate, even with --once.")]
 pub struct ClientSidecarArgs {
-    /// End when the files are written, as an init container
+    /// Exit once the files are written, for use as an init container
     #[arg(long)]
     once: bool,
     /// The address of the signer
@@ -54,7 +54,7 @@ pub struct ClientSidecarArgs {
     /// The folder for the report of the SSL engine in the application
     #[arg(long, default_value = CLIENT_REPORT_FOLDER, value_name = "FOLDER")]
     report_folder: PathBuf,
-    /// The port for the status, at the loopback address
+    /// The port that serves the status on the loopback address
     #[arg(long, default_value_t = CLIENT_SIDECAR_PORT, value_name = "PORT")]
     port: u16,
     /// The uid of the pod
@@ -104,7 +104,7 @@ pub fn run(args: &ClientSidecarArgs) -> Result<(), CommandError> {
 }
 
 fn interrupted() -> CommandError {
-    CommandError::new(Exit::Retryable, Reason::CommandInterrupted, "ended before the files were written")
+    CommandError::new(Exit::Retryable, Reason::CommandInterrupted, "interrupted before the files were written")
 }
 
 /// Returns only if `once` is set, after the first success.

@@ -45,7 +45,7 @@ pub(crate) async fn serve(state: Arc<ClientSidecarState>, port: u16) {
     match network::bind((Ipv4Addr::LOCALHOST, port).into()) {
         Ok(listener) => {
             let bound = listener.local_addr().map_or(port, |address| address.port());
-            tracing::info!(reason = Reason::ClientSidecarStarted.name(), "the sidecar listens on port {bound}");
+            tracing::info!(reason = Reason::ClientSidecarStarted.name(), "the sidecar is listening on port {bound}");
             let (_running, stopped) = watch::channel(());
             let answer = move |request| std::future::ready(respond(&state, &request));
             network::serve(HttpPort::plain(listener, RESPONSE_TIMEOUT), answer, stopped).await;
@@ -64,14 +64,15 @@ fn respond(state: &ClientSidecarState, request: &Request<Bytes>) -> HttpResponse
         (&Method::POST, CLIENT_REFRESH_PATH) => state.refresh_ordered.notify_one(),
         (&Method::POST, CLIENT_RENEW_PATH) => {
             if !redeem_token(state, request.uri().query().unwrap_or_default()) {
-                let message = "want the token from the sidecar's log".to_owned();
+                let message = "the request needs the token from the sidecar's log".to_owned();
                 return refusal(StatusCode::FORBIDDEN, Reason::TokenMissing, message);
             }
             state.is_renewal_ordered.store(true, Ordering::Relaxed);
             state.refresh_ordered.notify_one();
         }
         _ => {
-            let want = format!("want GET {CLIENT_STATUS_PATH}, or POST {CLIENT_REFRESH_PATH} or {CLIENT_RENEW_PATH}");
+            let want =
+                format!("expected GET {CLIENT_STATUS_PATH}, or POST {CLIENT_REFRESH_PATH} or {CLIENT_RENEW_PATH}");
             return refusal(StatusCode::NOT_FOUND, Reason::PathNotFound, want);
         }
     }

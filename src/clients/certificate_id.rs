@@ -119,7 +119,7 @@ impl FromStr for SerialNumber {
     fn from_str(text: &str) -> Result<Self, &'static str> {
         let digits = text.trim_start_matches("serial=").trim_start_matches("0x").replace(':', "").to_ascii_lowercase();
         if !(1..=MAX_SERIAL_DIGITS).contains(&digits.len()) || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err("want a serial number of 1 to 128 hex digits");
+            return Err("expected a serial number of 1 to 128 hex digits");
         }
         Ok(Self::from_digits(&digits))
     }

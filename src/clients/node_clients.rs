@@ -141,14 +141,15 @@ impl FailureCause {
             Self::Expired => "the client's certificate has expired",
             Self::NotYetValid => "the client's certificate is not valid yet",
             Self::UnknownCa => "the listener does not trust the client's CA",
-            Self::CertificateInvalid => "the client's certificate is invalid, or not for clients",
-            Self::NoCertificate => "the client has no certificate, or none of a CA that the listener trusts",
+            Self::CertificateInvalid => "the client's certificate is invalid, or not valid for client authentication",
+            Self::NoCertificate => "the client has no certificate, or none from a CA that the listener trusts",
             Self::RejectedByClient => {
-                "the client does not trust the node's CA, expects another name, or finds the node's certificate expired"
+                "the client does not trust the node's CA, expects a different name, or considers the node's \
+                 certificate expired"
             }
             Self::NotTls => "the client does not use TLS",
-            Self::Closed => "the connection ended during the handshake",
-            Self::Other => "client and listener have no common protocol or cipher, or data was invalid",
+            Self::Closed => "the connection was closed during the handshake",
+            Self::Other => "the client and the listener have no protocol or cipher in common, or the data was invalid",
         }
     }
 }

@@ -26,10 +26,10 @@ impl FromStr for AllowedName {
         let (owner, name) = text.split_once('=').unwrap_or_default();
         let (namespace, cluster) = owner.split_once('.').unwrap_or_default();
         if [namespace, cluster, name].contains(&"") {
-            return Err("want NAMESPACE.CLUSTER=NAME");
+            return Err("expected NAMESPACE.CLUSTER=NAME");
         }
         if name.contains(['*', ',', ' ']) {
-            return Err("want one name, or .DOMAIN for all names below it");
+            return Err("expected one name, or .DOMAIN for all names below it");
         }
         let owner = CaOwner::Cluster { namespace: namespace.to_owned(), cluster: cluster.to_owned() };
         Ok(Self { owner, name: name.to_owned() })

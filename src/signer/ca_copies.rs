@@ -26,7 +26,7 @@ pub(crate) struct CaCopies {
     node_names: Mutex<BTreeMap<CaOwner, NodeNames>>,
 }
 
-const SECRET: &str = "a Secret with a user's CA";
+const SECRET: &str = "a Secret with a user-provided CA";
 
 /// At most 1 KiB each. A copy has its own record of the names.
 const MAX_NOTED_CLUSTERS: usize = 512;

@@ -26,7 +26,7 @@ pub(crate) fn follow(
 
     input.and_then(|input| import(owner, &stored, &input, has_allowed_names, now)).unwrap_or_else(|error| {
         let name = stored.input_name().unwrap_or_default();
-        let message = format!("the signer keeps its present CA, and refuses Secret {name}: {}", error_chain(&error));
+        let message = format!("the signer keeps its current CA and refuses Secret {name}: {}", error_chain(&error));
         stored.set_input_refusal(Some(&BoundedText::new(message).to_string()));
         stored
     })
@@ -48,8 +48,9 @@ fn import(
 
     // `kubectl replace` drops the annotation, and no pod would get a certificate.
     if !has_allowed_names && imported.allowed_names().trim().is_empty() {
-        let message =
-            format!("no subject is allowed; want those of nodes and clients in {ALLOWED_NAMES} of Secret {owner}");
+        let message = format!(
+            "no subject is allowed: list the subjects of the nodes and clients in {ALLOWED_NAMES} of Secret {owner}"
+        );
         return Err(ReportedError::new(Reason::SubjectNotPermitted, message));
     }
     Ok(imported)

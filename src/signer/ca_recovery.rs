@@ -49,8 +49,8 @@ pub(crate) fn check_order(order: &CaSecret, published: Option<&PublishedTrust>) 
         return Ok(());
     }
     let message = format!(
-        "Secret {}/{} orders a new CA, but its key {ORDER_KEY} is not {digest}, the SHA-256 of the published trust \
-         anchors; restore the CA, or order a new one again: {RESTORE_GUIDE}",
+        "Secret {}/{} requests a new CA, but its key {ORDER_KEY} is not {digest}, the SHA-256 of the published trust \
+         anchors; restore the CA, or request a new CA again: {RESTORE_GUIDE}",
         order.metadata.namespace, order.metadata.name
     );
     Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaOrderMismatch, message))
@@ -85,9 +85,9 @@ pub(crate) fn not_restored(namespace: &str, owner: &CaOwner) -> SignerRefusal {
 pub(crate) fn place_taken(namespace: &str, owner: &CaOwner, present: &IssuingCa) -> SignerRefusal {
     let secret = format!("secret {owner} -n {namespace}");
     let message = format!(
-        "the cluster has run before, but Secret {namespace}/{owner} has the CA of another one; move that to a file, and \
-         then restore its own: `(umask 077 && kubectl get {secret} -o yaml > ca-{}.yaml) && kubectl delete {secret}` \
-         ({RESTORE_GUIDE})",
+        "the cluster has run before, but Secret {namespace}/{owner} has another cluster's CA; move that CA to a file, \
+         then restore the right one: `(umask 077 && kubectl get {secret} -o yaml > ca-{}.yaml) && kubectl delete \
+         {secret}` ({RESTORE_GUIDE})",
         present.ca.certificate().fingerprint().short()
     );
     SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message)

@@ -72,15 +72,15 @@ impl CaRevision {
         );
         let message = if issuer.revision == UNUSED_REVISION {
             format!(
-                "the cluster has run with another CA than that of its Secret; restore the signer's copy \
+                "the cluster has run with a different CA from the one in its Secret; restore the signer's copy \
                  (docs/how-to/back-up-and-restore.md#with-your-own-ca). Only without a backup, lock out the \
                  certificates of the earlier CA: `{confirmation}`"
             )
         } else {
             format!(
-                "the cluster has had a later CA than that of its Secret; restore a newer backup \
+                "the cluster has used a newer CA than its Secret has; restore a newer backup \
                  (docs/how-to/back-up-and-restore.md#an-old-backup). To accept all certificates of {subjects} again, \
-                 also leaked ones, and none of a later CA: `{confirmation}`"
+                 even leaked ones, and none from a newer CA: `{confirmation}`"
             )
         };
         Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLost, message))

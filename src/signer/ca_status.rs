@@ -69,11 +69,11 @@ pub(crate) fn rotation_condition(
 
     let cause = match schedule.trusted_first {
         TrustFirst::Exactly(_) => "as --trust-first requires",
-        TrustFirst::AtLeast(_) => "because clients may not trust the next one yet",
+        TrustFirst::AtLeast(_) => "because clients may not trust the new CA yet",
     };
     let message = format!(
         "the signer has begun to replace the CA, and the old key signs until {}, {cause}; clients with a copied \
-         truststore need both CAs by then; kubectl kraftlet rotate-ca ends the wait: \
+         truststore need both CAs by then; to finish sooner, run kubectl kraftlet rotate-ca: \
          docs/runbooks.md#kraftletcarotationscheduled",
         whole_time(signs_at)
     );
@@ -132,8 +132,9 @@ pub(crate) fn set_aside_condition(owner: &CaOwner, former: &[FormerCa]) -> Optio
     let latest = former.first()?;
     let others = if former.len() > 1 { format!(" (the last of {})", former.len()) } else { String::new() };
     let message = format!(
-        "the signer has set aside another CA of this cluster's name{others}; only if the clients trust that one, run: \
-         {}; if no cluster needs it again, delete its Secret: docs/how-to/back-up-and-restore.md#cas-that-are-set-aside",
+        "the signer has set aside another CA with this cluster's name{others}; only if the clients trust that CA, run: \
+         {}; if no cluster needs it again, delete its Secret: \
+         docs/how-to/back-up-and-restore.md#cas-that-are-set-aside",
         latest.restore_command(owner)
     );
     let since = latest.set_aside_at().unwrap_or_default();

@@ -66,7 +66,7 @@ const SIGNER_NAME_PREFIX: &str = "clients.kraftlet.dev/";
 /// A name becomes part of the name of a Secret, and of the subject. Kafka escapes some other characters there.
 pub fn parse_client_name(text: &str) -> Result<String, String> {
     if text.contains('.') || !is_dns_name(text) {
-        return Err("want lower-case letters, digits and '-', at most 63 of them".to_owned());
+        return Err("expected at most 63 lower-case letters, digits and '-'".to_owned());
     }
     Ok(text.to_owned())
 }
@@ -106,10 +106,10 @@ impl ClientRequest {
         let (key, name) = KeyOnlyRequest::with_common_name(self.spec.request.expose())?;
         if key.kind().is_weak() || !key.kind().is_supported_by_kafka() {
             let message =
-                format!("the key is {}; want ECDSA on P-256 or P-384, or RSA of 2048 bits or more", key.kind());
+                format!("the key is {}, expected ECDSA on P-256 or P-384, or RSA of 2048 bits or more", key.kind());
             return Err(ReportedError::new(Reason::KeyAlgorithmUnsupported, message));
         }
-        let invalid = |want| ReportedError::new(Reason::CsrContentNotAllowed, format!("invalid common name; {want}"));
+        let invalid = |want| ReportedError::new(Reason::CsrContentNotAllowed, format!("invalid common name, {want}"));
         Ok((key, parse_client_name(&name).map_err(invalid)?))
     }
 

@@ -50,7 +50,7 @@ pub(crate) fn configured_certificate(
         ),
     };
     if !is_expected {
-        let message = format!("certificate {shown_name:?} has another source in the settings; want {want}");
+        let message = format!("certificate {shown_name:?} has a different source in the settings, expected {want}");
         return Err(refused(Reason::CertificateSourceMismatch, message));
     }
     let namespace = pod.metadata.namespace.clone();
@@ -75,7 +75,7 @@ pub(crate) fn check_key_algorithm(wanted: &ConfiguredCertificate, csr: &KeyOnlyR
     if *csr.kind() == want.kind() {
         return Ok(());
     }
-    let message = format!("the key is {}; the settings want {want}", csr.kind());
+    let message = format!("the key is {}, but the settings require {want}", csr.kind());
     Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::KeyAlgorithmMismatch, message))
 }
 
@@ -142,7 +142,7 @@ mod tests {
             check_key_algorithm(&found, &request).map_err(|refusal| refusal.to_string())
         };
         assert_eq!(check(KeyAlgorithm::EcdsaP256), Ok(()));
-        let want = "the key is ECDSA on P-384; the settings want ecdsa-p256";
+        let want = "the key is ECDSA on P-384, but the settings require ecdsa-p256";
         assert_eq!(check(KeyAlgorithm::EcdsaP384), Err(want.to_owned()));
     }
 }

@@ -91,8 +91,8 @@ pub(crate) fn check_room(owner: &CaOwner, former: &[FormerCa], copy: &FormerCa) 
         return Ok(());
     }
     let message = format!(
-        "{MAX_FORMER_CAS} earlier CAs of {owner} are set aside, which is the maximum; delete those that no cluster \
-         needs again, from this list: kubectl get secrets -n {} -l {}",
+        "{MAX_FORMER_CAS} earlier CAs of {owner} are set aside, which is the maximum; delete the Secrets that no \
+         cluster needs any more. To list them: kubectl get secrets -n {} -l {}",
         copy.0.metadata.namespace,
         former_ca_selector(owner)
     );

@@ -71,7 +71,11 @@ impl FormerCaStore {
     pub(crate) async fn release(&self, ca: &FormerCa) {
         if let Err(error) = self.replace(&ca.secret().clone().without_ca()).await {
             let causes = error_chain(&error);
-            tracing::warn!(reason = error.reason().name(), "Secret {} may keep a copy of a CA: {causes}", ca.name());
+            tracing::warn!(
+                reason = error.reason().name(),
+                "Secret {} may still contain a copy of a CA: {causes}",
+                ca.name()
+            );
         }
     }
 

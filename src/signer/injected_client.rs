@@ -53,8 +53,8 @@ impl SettingsWitnesses {
 
     pub(crate) fn refusal(&self, settings: &SettingsReference) -> SignerRefusal {
         let message = format!(
-            "no pod of cluster {} uses ConfigMap {settings}; if the cluster is stopped, wait for its start; otherwise want \
-             the ConfigMap in its pods' annotation {CLUSTER_ANNOTATION}",
+            "no pod of cluster {} uses ConfigMap {settings}; if the cluster is stopped, wait until it starts; \
+             otherwise, use the ConfigMap that is named in its pods' annotation {CLUSTER_ANNOTATION}",
             self.cluster
         );
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::ClientNotAllowed, message)
@@ -66,7 +66,7 @@ pub(crate) fn requested_settings(claim: &PodClaim, pod: &Pod) -> Result<Settings
     pod_claim::check_identity(claim, pod)?;
     let annotation = pod.metadata.annotations.client.as_deref().unwrap_or_default();
     annotation.parse().map_err(|want| {
-        let message = format!("the pod has no valid annotation {CLIENT_ANNOTATION}; want {want}");
+        let message = format!("the pod has no valid annotation {CLIENT_ANNOTATION}, expected {want}");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::PodNotInjected, message)
     })
 }
@@ -75,9 +75,9 @@ pub(crate) fn requested_settings(claim: &PodClaim, pod: &Pod) -> Result<Settings
 pub(crate) fn not_allowed(claim: &PodClaim, settings: &SettingsReference) -> SignerRefusal {
     let PodClaim { namespace, service_account, .. } = claim;
     let message = format!(
-        "ConfigMap {}/{} does not exist, or has no settings that allow this pod; want {{namespace: {namespace}, \
-         serviceAccount: {service_account}}} in their clients.allow, and NAMESPACE/NAME in {CLIENT_ANNOTATION} for a \
-         cluster in another namespace",
+        "ConfigMap {}/{} does not exist, or has no settings that allow this pod: add {{namespace: {namespace}, \
+         serviceAccount: {service_account}}} to clients.allow, and for a cluster in another namespace set \
+         {CLIENT_ANNOTATION} to NAMESPACE/NAME",
         settings.namespace(namespace),
         settings.name()
     );
@@ -110,7 +110,8 @@ fn bootstrap_servers(cluster: &Cluster, namespace: &str, listener: &Listener) ->
     }
     let unknown = |cause: String| {
         let name = &listener.name;
-        let message = format!("listener {name} has no fixed addresses ({cause}); want another in clients.listener");
+        let message =
+            format!("listener {name} has no fixed addresses ({cause}): set clients.listener to another listener");
         SignerRefusal::new(RefusalKind::Misconfigured, Reason::TemplateInvalid, message)
     };
     let brokers = cluster.pools.iter().filter(|pool| pool.roles.is_broker()).flat_map(|pool| pool.pods());

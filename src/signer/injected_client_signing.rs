@@ -97,7 +97,7 @@ fn parse_key(csr: &[u8]) -> Result<KeyOnlyRequest, SignerRefusal> {
     let key = KeyOnlyRequest::from_pem(csr).map_err(invalid_csr)?;
     let want = KeyAlgorithm::default();
     if *key.kind() != want.kind() {
-        let message = format!("the key is {}; want {want}", key.kind());
+        let message = format!("the key is {}, expected {want}", key.kind());
         return Err(SignerRefusal::new(RefusalKind::InvalidCsr, Reason::KeyAlgorithmMismatch, message));
     }
     Ok(key)

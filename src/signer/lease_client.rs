@@ -82,7 +82,7 @@ impl LeaseCandidate {
                     }
                     self.leads_until.send_replace(started_at.checked_add(RENEW_DEADLINE));
                 }
-                Ok(false) => self.stop_leading("another replica is"),
+                Ok(false) => self.stop_leading("another replica holds the Lease"),
                 // It stays the leader until `RENEW_DEADLINE` after its last renewal.
                 Err(error) => logged.warn("cannot renew the Lease", error.reason(), &error),
             }

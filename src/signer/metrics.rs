@@ -43,7 +43,8 @@ impl SignerMetrics {
             let seconds = Timestamp::try_from(*deadline).unwrap_or(Timestamp::MAX).as_second();
             dates.get_or_create(&[("ca", owner.to_string()), ("reason", reason.to_string())]).set(seconds);
         }
-        let help = "When a CA expires, or when its successor signs. Only for a CA that needs a person";
+        let help = "When a CA expires, or when its successor signs. Reported only for a CA that needs an \
+            administrator's attention";
         metrics.register_with_unit("kraftlet_signer_ca_deadline_timestamp", help, Unit::Seconds, dates);
         let mut written = String::new();
         // Writing to a string cannot fail.

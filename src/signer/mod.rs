@@ -87,7 +87,8 @@ use crate::{program, signer};
 #[derive(Debug, Args)]
 #[command(
     after_help = "The CA of a cluster is stored in the Secret <namespace>.<cluster>, in the namespace --ca-namespace. \
-The signer creates it when it is first needed, and replaces a lost one only on order (docs/how-to/back-up-and-restore.md). \
+The signer creates it when it is first needed, and replaces a lost CA only on request \
+(docs/how-to/back-up-and-restore.md). \
 To use your own CA, create the Secret yourself, with the label \
 kraftlet.dev/component: signer-ca and the keys tls.crt and tls.key (docs/how-to/own-ca.md)."
 )]
@@ -98,7 +99,7 @@ pub struct SignerArgs {
     /// The signer's Service; its serving certificate is issued for this name
     #[arg(long, env = "KRAFTLET_SERVICE", default_value = "kraftlet-signer", value_name = "NAME")]
     service: String,
-    /// The signerName of the PodCertificateRequests that this signer answers
+    /// The signerName of the PodCertificateRequests that this signer handles
     #[arg(long, env = "KRAFTLET_SIGNER_NAME", default_value = SIGNER_NAME, value_name = "DOMAIN/PATH")]
     signer_name: String,
     /// The lifetime of a CA certificate
@@ -107,22 +108,22 @@ pub struct SignerArgs {
     /// The namespace of the Secrets with the CAs; the signer's own by default
     #[arg(long, env = "KRAFTLET_CA_NAMESPACE", value_name = "NAMESPACE")]
     ca_namespace: Option<String>,
-    /// The namespace in which an earlier installation has its CAs; each is copied when it is first needed
+    /// The namespace with the CAs of an earlier installation; each CA is copied when it is first needed
     #[arg(long, env = "KRAFTLET_FORMER_CA_NAMESPACE", value_name = "NAMESPACE")]
     former_ca_namespace: Option<String>,
-    /// The share of its lifetime after which a CA is replaced, in percent
+    /// The percentage of its lifetime after which a CA is replaced
     #[arg(long, env = "KRAFTLET_CA_RENEW_AT_PERCENT", default_value_t = 80, value_name = "PERCENT")]
     ca_renew_at_percent: u64,
     /// How long a new CA is trusted before it signs; unless this is set, a rotation that the signer starts waits up to a year
     #[arg(long, env = "KRAFTLET_TRUST_FIRST", default_value = "1d", value_parser = TrustFirstParser, value_name = "TIME")]
     trust_first: TrustFirst,
-    /// The longest lifetime of a pod's certificate; a request for a longer one is refused
+    /// The maximum lifetime of a pod's certificate; a request for a longer lifetime is refused
     #[arg(long, env = "KRAFTLET_MAX_LEAF_LIFETIME", default_value = "90d", value_parser = parse_lifetime, value_name = "TIME")]
     max_leaf_lifetime: Duration,
-    /// The longest lifetime of a client's certificate; a longer one is shortened
+    /// The maximum lifetime of a client's certificate; a longer lifetime is reduced to this value
     #[arg(long, env = "KRAFTLET_MAX_CLIENT_LIFETIME", default_value = "365d", value_parser = parse_lifetime, value_name = "TIME")]
     max_client_lifetime: Duration,
-    /// A further name that one cluster may have, as in the annotation kraftlet.dev/allowed-names; can be repeated
+    /// An additional name that one cluster may use, as in the annotation kraftlet.dev/allowed-names; can be repeated
     #[arg(long = "allowed-name", value_name = "NAMESPACE.CLUSTER=NAME")]
     allowed_names: Vec<AllowedName>,
     /// Accept a pod's token from any address, not only the pod's; for networks that rewrite source addresses
@@ -197,7 +198,7 @@ async fn serve(args: &SignerArgs, schedule: CaReplacementSchedule) -> Result<(),
     let reporter = EventReporter { controller: "kraftlet.dev/signer", action: "Sign", instance: args.identity.clone() };
     let port_service = Arc::clone(&service);
     let answer = move |request| server::handle_request(Arc::clone(&port_service), request);
-    tracing::info!(reason = Reason::SignerStarted.name(), "kraftlet signer listens on port {bound}");
+    tracing::info!(reason = Reason::SignerStarted.name(), "kraftlet signer is listening on port {bound}");
     program::serve_https(listener, RESPONSE_TIMEOUT, BOUNDS, current, answer, async {
         tokio::select! {
             () = stop => {}
@@ -241,7 +242,7 @@ async fn renew_serving_certificate(
             }
             Err(refusal) => {
                 let (reason, causes) = (refusal.reason(), error_chain(&refusal));
-                tracing::warn!(reason = reason.name(), "the signer's serving certificate is not renewed: {causes}");
+                tracing::warn!(reason = reason.name(), "the signer's serving certificate was not renewed: {causes}");
             }
         }
     }

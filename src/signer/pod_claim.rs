@@ -90,8 +90,8 @@ impl PodClaim {
         // A token that is not bound to a pod was created by a person, or copied.
         let not_bound = || {
             let username: String = username.chars().take(128).collect();
-            let want = "want the projected service account token of a pod";
-            let message = format!("the token of {username:?} is not bound to a pod; {want}");
+            let want = "expected the projected service account token of a pod";
+            let message = format!("the token of {username:?} is not bound to a pod, {want}");
             SignerRefusal::new(RefusalKind::NotPermitted, Reason::TokenNotBoundToPod, message)
         };
         let account = username.strip_prefix(SERVICE_ACCOUNT).and_then(|rest| rest.split_once(':'));
@@ -119,17 +119,17 @@ pub(crate) fn check_pod<'a>(claim: &PodClaim, pod: &'a Pod) -> Result<(PodName, 
     let metadata = &pod.metadata;
     let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotPermitted, reason, message);
     let owner = metadata.controlling_owner().ok_or_else(|| {
-        let want = "want a StatefulSet, or another owner with pods <name>-<ordinal>";
+        let want = "expected a StatefulSet, or another owner that names its pods <name>-<ordinal>";
         // A StatefulSet adopts a pod that was restored before it, and a kubelet never repeats a denied request.
         let was_in_stateful_set = metadata.labels.revision.is_some();
         let kind = if was_in_stateful_set { RefusalKind::Unavailable } else { RefusalKind::NotPermitted };
-        SignerRefusal::new(kind, Reason::PodOwnerMissing, format!("the pod has no controlling owner; {want}"))
+        SignerRefusal::new(kind, Reason::PodOwnerMissing, format!("the pod has no controlling owner, {want}"))
     })?;
     let name: Option<PodName> = metadata.name.parse().ok();
     let name = name.filter(|name| name.stateful_set() == owner.name).ok_or_else(|| {
         let (pod, owner) = (&metadata.name, format!("{} {}", owner.kind, owner.name));
-        let want = "want <owner's name>-<ordinal>";
-        refused(Reason::PodNameMismatch, format!("pod name {pod:?} does not follow from its owner {owner:?}; {want}"))
+        let want = "expected <owner's name>-<ordinal>";
+        refused(Reason::PodNameMismatch, format!("pod name {pod:?} does not match its owner {owner:?}, {want}"))
     })?;
     let not_injected = |annotation| {
         let message = format!("the pod has no annotation {annotation}");
@@ -156,7 +156,7 @@ pub(crate) fn check_identity(claim: &PodClaim, pod: &Pod) -> Result<(), SignerRe
         ("service account", &claim.service_account, &spec.service_account_name),
     ] {
         if claimed != found {
-            let message = format!("the {what} of the pod is {found:?}; the request has {claimed:?}");
+            let message = format!("the {what} of the pod is {found:?}, but the request has {claimed:?}");
             return Err(refused(Reason::PodMismatch, message));
         }
     }
@@ -176,12 +176,13 @@ pub(crate) fn check_source_address(pod: &Pod, from: IpAddr) -> Result<(), Signer
     }
     // The kubelet reports it within the pod's first second.
     if addresses.is_empty() {
-        let message = "the pod has no IP address yet; its token is accepted only from there";
+        let message = "the pod has no IP address yet, and its token is accepted only from that address";
         return Err(SignerRefusal::new(RefusalKind::Unavailable, Reason::PodAddressUnknown, message));
     }
     let message = format!(
         "the pod's token was sent from {from}, which is not an address of the pod: the token was copied, or the \
-         network rewrites source addresses (then start the signer with --any-address, or signing.anyAddress of its chart)"
+         network rewrites source addresses (in that case, start the signer with --any-address, or set \
+         signing.anyAddress in its chart)"
     );
     // After its sandbox was recreated, a pod has a new address that the API server does not know yet. It tries again.
     Err(SignerRefusal::new(RefusalKind::NotAuthenticated, Reason::PodAddressMismatch, message))

@@ -44,20 +44,20 @@ impl ClusterSigningPolicy {
         let refused = |reason, message: String| Err(SignerRefusal::new(RefusalKind::Misconfigured, reason, message));
         let (found, most) = (lifetime.as_secs(), self.max_leaf_lifetime_seconds);
         if lifetime > Duration::from_secs(most) {
-            let want = format!("want at most {most} s (--max-leaf-lifetime of the signer)");
-            return refused(Reason::LifetimeNotPermitted, format!("a lifetime of {found} s is not permitted; {want}"));
+            let want = format!("expected at most {most} s (--max-leaf-lifetime of the signer)");
+            return refused(Reason::LifetimeNotPermitted, format!("a lifetime of {found} s is not permitted, {want}"));
         }
         let (hosts, common_name) = (wanted.spec.hosts(), wanted.spec.common_name());
         if hosts.len() > MAX_NAMES {
             let found = hosts.len();
-            let message = format!("{found} names in one certificate are not permitted; want at most {MAX_NAMES}");
+            let message = format!("{found} names in one certificate are not permitted, expected at most {MAX_NAMES}");
             return refused(Reason::NameLimitExceeded, message);
         }
         self.check_subject(common_name)?;
         if let Some(name) = hosts.iter().find(|host| !self.permits(host, wanted)) {
             let message = format!(
                 "{name} is not a name of the pod's own Service and namespace (with a user-provided CA: a full name, \
-                 with .svc); want it in the value allowedNames of kraftlet's chart, or in the annotation \
+                 with .svc): add it to the value allowedNames of kraftlet's chart, or to the annotation \
                  {ALLOWED_NAMES} of the Secret with the cluster's CA"
             );
             return refused(Reason::NameNotPermitted, message);
@@ -69,7 +69,7 @@ impl ClusterSigningPolicy {
     pub fn check_subject(&self, common_name: &str) -> Result<(), SignerRefusal> {
         if self.ca == CaOrigin::Brought && !self.allowed_names.iter().any(|entry| entry == common_name) {
             let message = format!(
-                "the subject CN={common_name} is not permitted with a user-provided CA; want it in the annotation \
+                "the subject CN={common_name} is not permitted with a user-provided CA: add it to the annotation \
                  {ALLOWED_NAMES} of the CA's Secret"
             );
             return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::SubjectNotPermitted, message));
@@ -222,17 +222,17 @@ mod tests {
             let refusal = checked("events", "", names, lifetime).unwrap_err();
             assert_eq!((refusal.reason().name(), refusal.to_string().as_str()), (reason, message));
         };
-        let message = "a lifetime of 315360000 s is not permitted; want at most 7776000 s \
-                       (--max-leaf-lifetime of the signer)";
+        let message = "a lifetime of 315360000 s is not permitted, expected at most 7776000 s (--max-leaf-lifetime of \
+            the signer)";
         check(&["kafka-0"], 3650 * DAY, "LifetimeNotPermitted", message);
         assert!(checked("events", "", &["kafka-0"], 90 * DAY + Duration::from_millis(1)).is_err());
-        let message = "kafka.other is not a name of the pod's own Service and namespace (with a user-provided CA: \
-                       a full name, with .svc); want it in the value allowedNames of kraftlet's chart, or in the \
-                       annotation kraftlet.dev/allowed-names of the Secret with the cluster's CA";
+        let message = "kafka.other is not a name of the pod's own Service and namespace (with a user-provided CA: a \
+            full name, with .svc): add it to the value allowedNames of kraftlet's chart, or to the annotation \
+            kraftlet.dev/allowed-names of the Secret with the cluster's CA";
         check(&["kafka-0", "kafka.other"], 90 * DAY, "NameNotPermitted", message);
         let many: Vec<String> = (0..65).map(|number| format!("a{number}")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
-        let message = "65 names in one certificate are not permitted; want at most 64";
+        let message = "65 names in one certificate are not permitted, expected at most 64";
         check(&many, DAY, "NameLimitExceeded", message);
     }
 }

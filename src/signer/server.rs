@@ -53,7 +53,7 @@ pub async fn handle_request(service: Arc<SigningService>, request: Request<Bytes
         (_, SIGN_PATH | TRUST_PATH) => render_refusal(
             StatusCode::METHOD_NOT_ALLOWED,
             Reason::MethodNotAllowed,
-            "want POST /v1/sign or GET /v1/trust",
+            "expected POST /v1/sign or GET /v1/trust",
         ),
         _ => render_refusal(StatusCode::NOT_FOUND, Reason::PathNotFound, "no such path"),
     }

@@ -196,8 +196,8 @@ impl SigningService {
     async fn authenticate(&self, token: Option<&str>, from: IpAddr) -> Result<PodClaim, SignerRefusal> {
         self.check_leader()?;
         let refused = |reason, message: String| SignerRefusal::new(RefusalKind::NotAuthenticated, reason, message);
-        let want = "want Authorization: Bearer and a token for the audience kraftlet-signer";
-        let token = token.ok_or_else(|| refused(Reason::TokenMissing, format!("the request has no token; {want}")))?;
+        let want = "expected Authorization: Bearer with a token for the audience kraftlet-signer";
+        let token = token.ok_or_else(|| refused(Reason::TokenMissing, format!("the request has no token, {want}")))?;
         pod_claim::check_claims(token, SystemTime::now())
             .map_err(|cause| refused(Reason::TokenInvalid, format!("the token is not valid: {cause}")))?;
         let fingerprint = Fingerprint::of(token.as_bytes()).to_string();

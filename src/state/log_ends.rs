@@ -36,7 +36,7 @@ impl LogEnds {
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let record: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if record.format_version != FORMAT_VERSION {
-            return Err(format!("it has format version {}; want {FORMAT_VERSION}", record.format_version));
+            return Err(format!("it has format version {}, expected {FORMAT_VERSION}", record.format_version));
         }
         Ok(record)
     }

@@ -86,7 +86,7 @@ impl RevocationList {
     pub fn parse_for_change(bytes: &[u8]) -> Result<Self, ReportedError> {
         let RevocationDocument { format_version, entries } = RevocationDocument::parse(bytes)?;
         if format_version > FORMAT_VERSION {
-            let message = format!("it has format version {format_version}; want a newer release of kubectl kraftlet");
+            let message = format!("it has format version {format_version}: use a newer release of kubectl kraftlet");
             return Err(ReportedError::new(Reason::RevocationListInvalid, message));
         }
         Ok(entries)
@@ -291,7 +291,8 @@ impl RevocationDocument {
 }
 
 fn list_full(count: usize, limit: usize) -> ReportedError {
-    let message = format!("the list would have {count} entries; want at most {limit} in 512 KiB, or a CRL for more");
+    let message =
+        format!("the list would have {count} entries, expected at most {limit} in 512 KiB: use a CRL for more");
     ReportedError::new(Reason::RevocationListFull, message)
 }
 

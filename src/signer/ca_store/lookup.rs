@@ -165,7 +165,7 @@ impl CaStore {
         let mut secret = order.with_first_ca(&self.new_ca(owner)?).with_revision_after(latest);
         self.copies.withdraw(owner, &mut secret, published).await?;
         let replaced = self.api.replace(&self.secret_path(&secret.metadata.name)?, &secret).await;
-        let message = "a new CA has been created as ordered; clients need it, and a new certificate";
+        let message = "a new CA has been created as requested; clients need the new CA and a new certificate";
         self.finish_recovery(owner, replaced, EventType::Warning, Reason::CaReplaced, message).await
     }
 
@@ -230,7 +230,7 @@ impl CaStore {
         {
             let advice = "delete the Secrets <namespace>.<cluster> of former clusters";
             let message =
-                format!("namespace {namespace} has {MAX_CAS_PER_NAMESPACE} CAs, which is the maximum; {advice}");
+                format!("namespace {namespace} has {MAX_CAS_PER_NAMESPACE} CAs, which is the maximum: {advice}");
             return Err(SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaLimitExceeded, message));
         }
         Ok(())

@@ -231,7 +231,8 @@ impl CaStore {
     pub async fn check_exists(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
         let _lock = self.lock_owner(owner).await;
         self.find(owner).await?.map(drop).ok_or_else(|| {
-            let message = format!("the signer has no CA {owner}; want a cluster with certificates from the signer");
+            let message =
+                format!("the signer has no CA {owner}, expected a cluster that gets its certificates from the signer");
             SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretMissing, message)
         })
     }
@@ -355,22 +356,28 @@ impl CaStore {
                         self.keep_copy(owner, &secret, "the next CA is damaged or not valid yet, and is replaced")
                             .await?;
                     }
-                    let message = "a new CA has been created, and will be trusted beside the current one";
+                    let message = "a new CA has been created, and will be trusted alongside the current one";
                     (Reason::NextCaCreated, message.to_owned())
                 }
                 CaReplacementStep::Publish => {
                     self.publish(owner, &secret, &issuer).await?;
                     let signs_at = whole_time(self.schedule.next_signs_at(&state, now));
-                    let message = format!("the new CA is trusted beside the current one, and signs from {signs_at}");
+                    let message =
+                        format!("the new CA is trusted alongside the current one, and starts signing at {signs_at}");
                     (Reason::NextCaTrusted, message)
                 }
                 CaReplacementStep::SignWithNext => {
                     if state::is_abrupt(&state, now) {
                         let current = secret.clone().without_next_ca();
-                        self.keep_copy(owner, &current, "it is not valid by the signer's clock, and is replaced")
-                            .await?;
+                        self.keep_copy(
+                            owner,
+                            &current,
+                            "the current CA is not valid according to the signer's clock, and is replaced",
+                        )
+                        .await?;
                     }
-                    let message = "the new CA signs; the old one is trusted until its last leaf has expired";
+                    let message = "the new CA now signs certificates; the old CA is trusted until its last certificate \
+                        has expired";
                     (Reason::NextCaActive, message.to_owned())
                 }
                 CaReplacementStep::RemoveOld => (Reason::OldCaRemoved, "the old CA is no longer trusted".to_owned()),

@@ -111,8 +111,8 @@ impl CaStore {
             let changed = secret.without_ca().with_first_ca(&self.new_ca(owner)?);
             self.replace(&tenant.recorded_in(changed)).await?;
             let message = format!(
-                "the CA was that of another cluster in a former namespace; this one has a new CA, and Secret {} keeps \
-                 the earlier one until its clusterId returns",
+                "the CA belonged to another cluster in a former namespace; this cluster has a new CA, and Secret {} \
+                 keeps the earlier CA until a cluster with its clusterId returns",
                 copy.name()
             );
             self.warn(owner, Reason::CaReplaced, &message);
@@ -157,7 +157,7 @@ impl CaStore {
 
     async fn finish_return(&self, owner: &CaOwner, returned: &FormerCa) {
         self.former_cas.release(returned).await;
-        let message = format!("the CA that was set aside in Secret {} signs again", returned.name());
+        let message = format!("the CA that was set aside in Secret {} is used for signing again", returned.name());
         tracing::info!(reason = Reason::CaRestored.name(), ca = %owner, "CA {owner}: {message}");
         self.queue_ca_event(owner, EventType::Normal, Reason::CaRestored, &message);
     }
@@ -211,8 +211,8 @@ impl CaStore {
     /// To be called before the Secret records the new namespace, after which nothing shows the restore.
     async fn report_restore(&self, owner: &CaOwner) -> Result<(), SignerRefusal> {
         self.publisher.publish_restore(owner, SystemTime::now()).await?;
-        let message = "the namespace was created again, and the cluster keeps its former CA; if it had revoked \
-                       certificates, check that it still has these revocations";
+        let message = "the namespace was recreated, and the cluster keeps its former CA; if it had revoked \
+            certificates, check that it still has these revocations";
         self.warn(owner, Reason::RevocationsMayBeMissing, message);
         Ok(())
     }
@@ -225,6 +225,7 @@ impl CaStore {
 
 /// Refuses to write a Secret in which the `returning` CA could not sign.
 fn check_usable(returning: &FormerCa, changed: &CaSecret) -> Result<(), SignerRefusal> {
-    let message = format!("the CA in Secret {} cannot return; restore that Secret, or delete it", returning.name());
+    let message =
+        format!("the CA in Secret {} cannot be reactivated: restore that Secret, or delete it", returning.name());
     state::parse_ca_secret(changed).map(drop).map_err(|error| SignerRefusal::unusable_ca(error.context(message)))
 }

@@ -82,7 +82,7 @@ pub fn import_ca(
     if suits_nodes && suits_clients {
         if !stays && needs_real_names(input, &present, stored) {
             let message =
-                "it has name constraints, and no node has sent its names yet; run kubectl kraftlet renew --all";
+                "it has name constraints, and no node has sent its names yet: run kubectl kraftlet renew --all";
             return Err(ReportedError::new(Reason::CaInputRefused, message));
         }
         return signing_at_once(copy, &present, input, &truststore).map(Some);
@@ -197,8 +197,8 @@ fn update_retired(copy: &mut CaSecret, present: &IssuingCa, input: &IssuingCa) -
     if copy.take_restore_order().as_ref() != Some(&confirmation) && !returning.is_empty() {
         let subjects = Vec::from_iter(returning.iter().map(|anchor| anchor.subject())).join(" and ");
         let message = format!(
-            "the nodes would trust {subjects}, and with it a key that has been retired. To accept all its certificates \
-             again, also leaked ones: `kubectl annotate secret {} -n {} --overwrite {RESTORE}={confirmation}`",
+            "the nodes would trust {subjects}, and with it a retired key. To accept all its certificates again, \
+             including leaked ones, run `kubectl annotate secret {} -n {} --overwrite {RESTORE}={confirmation}`",
             copy.metadata.name, copy.metadata.namespace
         );
         return Err(ReportedError::new(Reason::CaInputRefused, message));

@@ -49,7 +49,7 @@ pub(crate) fn parse_input_name(name: &str) -> Result<String, &'static str> {
     if is_dns_name(name) && CaOwner::from_secret_name(name).is_none() {
         return Ok(name.to_owned());
     }
-    Err("want the name of a Secret of yours in the namespace of the CAs, without a dot")
+    Err("expected the name of your own Secret in the CA namespace, without a dot")
 }
 
 /// The CA of a user's Secret. Whatever remains in it from a time when it was the signer's is ignored.
@@ -71,7 +71,8 @@ pub(crate) fn parse_input_with_choice(
         None if *name == owner.to_string() && !trusts_only_issuer => return Ok(stated),
         None | Some("issuer") => {}
         Some(other) => {
-            let message = format!("Secret {name} has {ANCHORS}: \"{other:.32}\"; want issuer, or no such annotation");
+            let message =
+                format!("Secret {name} has {ANCHORS}: \"{other:.32}\": set the annotation to issuer, or remove it");
             return Err(ReportedError::new(Reason::CaInputRefused, message));
         }
     }

@@ -137,7 +137,7 @@ fn leaf_for_nodes(issuer: &IssuingCa, names: &NodeNames, now: SystemTime) -> Res
         if issuer.is_anchored_in(anchors) {
             return Err(ReportedError::new(error.reason(), error));
         }
-        let message = "ca.crt has neither this CA nor one above it";
+        let message = "ca.crt contains neither this CA nor a CA above it";
         return Err(ReportedError::new(Reason::CaSecretIncomplete, message).with_source(&error));
     }
 

@@ -74,8 +74,8 @@ impl CaSecret {
             return Ok(());
         };
         let message = format!(
-            "Secret {} has the format \"{format:.16}\" ({FORMAT}); want at most {CURRENT_FORMAT}, or the release of \
-             kraftlet that has written it",
+            "Secret {} has the format \"{format:.16}\" ({FORMAT}), expected at most {CURRENT_FORMAT}: use the kraftlet \
+             release that wrote it",
             self.metadata.name
         );
         Err(ReportedError::new(Reason::CaSecretFormatUnsupported, message))
