@@ -193,7 +193,8 @@ impl FromStr for ScramMechanism {
     fn from_str(text: &str) -> Result<Self, ReportedError> {
         Self::from_name(text).ok_or_else(|| {
             let found: String = text.chars().take(40).collect();
-            let message = format!("SCRAM mechanism {found:?} is not supported; want SCRAM-SHA-256 or SCRAM-SHA-512");
+            let message =
+                format!("SCRAM mechanism {found:?} is not supported, expected SCRAM-SHA-256 or SCRAM-SHA-512");
             ReportedError::new(Reason::ScramMechanismUnsupported, message)
         })
     }
@@ -228,7 +229,7 @@ pub(super) fn salt_password(
     iterations: u32,
 ) -> Result<Zeroizing<Vec<u8>>, ReportedError> {
     let rounds = NonZeroU32::new(iterations).filter(|_| (4096..=16384).contains(&iterations)).ok_or_else(|| {
-        let message = format!("SCRAM iterations are {iterations}; want 4096 to 16384");
+        let message = format!("the SCRAM iteration count is {iterations}, expected 4096 to 16384");
         ReportedError::new(Reason::ScramIterationsOutOfRange, message)
     })?;
     let (hmac, pbkdf2) = mechanism.algorithms();

@@ -30,7 +30,7 @@ pub struct ClusterId(String);
 /// because the text may have extra bits, and both forms are in use (`MkU3OEVBNTcwNTJENDM2Qk` and `…Qg`).
 const WELL_KNOWN: &[(&str, &str)] = &[
     // apache/kafka, docker/examples/docker-compose-files; KubeDB's Kafka images use the same.
-    ("4L6g3nShT-eMCtK--X86sw", "Apache Kafka's docker-compose files and of KubeDB"),
+    ("4L6g3nShT-eMCtK--X86sw", "Apache Kafka's docker-compose files and KubeDB"),
     // apache/kafka, docker/resources/common-scripts/configureDefaults: used when CLUSTER_ID is not set.
     ("5L6g3nShT-eMCtK--X86sw", "the apache/kafka image, which uses it when none is set"),
     // confluentinc/cp-all-in-one, cp-all-in-one-kraft/docker-compose.yml.
@@ -98,7 +98,7 @@ impl ClusterId {
         let text = self.as_str();
         let uuid: Uuid = text.parse()?;
         let (reason, defect) = if let Some(source) = self.published_in() {
-            let defect = format!("is the example of {source}, so other clusters have it; want one of your own");
+            let defect = format!("is the example from {source}, so other clusters use it too: generate your own id");
             (Reason::ClusterIdNotUnique, defect)
         } else if text.starts_with('-') {
             (
@@ -136,8 +136,8 @@ impl FromStr for Uuid {
         let bytes = BASE64.decode(unpadded).ok().and_then(|bytes| <[u8; 16]>::try_from(bytes).ok());
         bytes.map(Self).ok_or_else(|| {
             let found: String = text.chars().take(40).collect();
-            let want = "want 22 characters of A-Z a-z 0-9 - _";
-            let message = format!("id {found:?} is not 16 bytes in base64url without padding; {want}");
+            let want = "expected 22 characters of A-Z a-z 0-9 - _";
+            let message = format!("id {found:?} is not 16 bytes in base64url without padding, {want}");
             ReportedError::new(Reason::IdInvalid, message)
         })
     }
@@ -194,9 +194,9 @@ impl FromStr for ClusterId {
         if (1..=255).contains(&text.len()) && is_printable && text.trim() == text {
             return Ok(Self(text.to_owned()));
         }
-        let want = "want 1 to 255 printable ASCII characters without spaces around them";
+        let want = "expected 1 to 255 printable ASCII characters without leading or trailing spaces";
         let found: String = text.chars().take(40).collect();
-        Err(ReportedError::new(Reason::IdInvalid, format!("cluster id {found:?} cannot be stored; {want}")))
+        Err(ReportedError::new(Reason::IdInvalid, format!("cluster id {found:?} cannot be stored, {want}")))
     }
 }
 

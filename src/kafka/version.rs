@@ -61,9 +61,12 @@ impl KafkaVersion {
 
     pub fn newer_release_warning(self) -> Option<String> {
         let known = self.nearest_known();
-        let limit = "it does not finalize its features, nor format disks in its layout";
-        (known != self)
-            .then(|| format!("Kafka {self} is newer than kraftlet knows, which treats it as {known}; {limit}"))
+        let limit = "kraftlet does not finalize the newer features or format disks in the newer layout";
+        (known != self).then(|| {
+            format!(
+                "Kafka {self} is newer than the releases that kraftlet recognizes, and is treated as {known}; {limit}"
+            )
+        })
     }
 
     /// Whether `text` names a metadata version that this release may have, and that kraftlet does not know.
@@ -111,9 +114,9 @@ impl KafkaVersion {
         let oldest = MetadataVersion(if self.is_at_least(4, 0) { 7 } else { 4 });
         let newest = self.default_metadata_version();
         let defect = if wanted > newest {
-            format!("is newer than Kafka {self} supports; want {newest} at most")
+            format!("is newer than Kafka {self} supports, expected at most {newest}")
         } else if wanted < oldest {
-            format!("is too old for a new cluster of Kafka {self}; want {oldest} at least")
+            format!("is too old for a new cluster of Kafka {self}, expected at least {oldest}")
         } else {
             return Ok(());
         };
@@ -155,7 +158,10 @@ impl FromStr for KafkaVersion {
         let unknown = || unsupported("Kafka", text, "3.7 or newer, for example \"4.4.0\"");
         let (release, patch) = numbers(text).ok_or_else(unknown)?;
         if let (major @ (7 | 8), minor) = release {
-            let want = format!("Kafka's release, which is {}.{minor} in Confluent Platform {major}.{minor}", major - 4);
+            let want = format!(
+                "the Apache Kafka version, which is {}.{minor} in Confluent Platform {major}.{minor}",
+                major - 4
+            );
             return Err(unsupported("Kafka", text, &want));
         }
         let version = Self { release, patch };
@@ -202,7 +208,7 @@ impl fmt::Display for MetadataVersion {
 
 fn unsupported(what: &str, text: &str, want: &str) -> ReportedError {
     let found: String = text.chars().take(40).collect();
-    ReportedError::new(Reason::SettingsInvalid, format!("{what} version {found:?} is not supported; want {want}"))
+    ReportedError::new(Reason::SettingsInvalid, format!("{what} version {found:?} is not supported, expected {want}"))
 }
 
 /// Major and minor number, and the patch number if there is one.
@@ -227,7 +233,10 @@ mod tests {
     #[test]
     fn release_of_confluent_is_no_future_kafka() {
         let error = "7.9.0".parse::<KafkaVersion>().unwrap_err().to_string();
-        assert!(error.ends_with("want Kafka's release, which is 3.9 in Confluent Platform 7.9"), "{error}");
+        assert!(
+            error.ends_with("expected the Apache Kafka version, which is 3.9 in Confluent Platform 7.9"),
+            "{error}"
+        );
     }
 
     fn kafka(text: &str) -> KafkaVersion {
@@ -334,7 +343,7 @@ mod tests {
         }
         assert_eq!(
             kafka("4.3.1").check_metadata_version("4.4".parse().unwrap()).unwrap_err().to_string(),
-            "metadata version 4.4-IV2 is newer than Kafka 4.3.1 supports; want 4.3-IV0 at most"
+            "metadata version 4.4-IV2 is newer than Kafka 4.3.1 supports, expected at most 4.3-IV0"
         );
     }
 }

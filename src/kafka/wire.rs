@@ -10,11 +10,11 @@ use crate::kafka::uuid::Uuid;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    #[error("{left} bytes are left; want {want}")]
+    #[error("{left} bytes are left, expected {want}")]
     Truncated { want: usize, left: usize },
     #[error("a variable-length number is too long")]
     VarintTooLong,
-    #[error("a length is negative or null; want a value")]
+    #[error("a length is negative or null, expected a value")]
     NoLength,
     #[error("a string is not UTF-8")]
     NotUtf8,

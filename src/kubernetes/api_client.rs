@@ -370,7 +370,7 @@ fn port_forward_error(error: kube::Error) -> ApiError {
     let (code, reason) = match error {
         kube::Error::Api(status) => (status.code, status.message),
         kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => {
-            (status.as_u16(), "no upgrade to WebSocket".to_owned())
+            (status.as_u16(), "the connection was not upgraded to WebSocket".to_owned())
         }
         error => return ApiError::unreachable(error),
     };
@@ -388,7 +388,7 @@ fn connector(roots: &Path) -> Result<HttpsConnector<HttpConnector>, BoxError> {
     let pem = read_service_account_file(roots)?;
     let mut store = RootCertStore::empty();
     for block in pki::pem_blocks(pem.as_bytes()).map_err(|error| format!("{}: {error}", roots.display()))? {
-        let unusable = |_| format!("{}: line {}: no CA certificate", roots.display(), block.line);
+        let unusable = |_| format!("{}: line {}: not a CA certificate", roots.display(), block.line);
         store.add(CertificateDer::from(block.der.as_slice())).map_err(unusable)?;
     }
     let config = ClientConfig::builder_with_provider(pki::crypto_provider())

@@ -13,7 +13,7 @@ const TOOLS: [(&str, &str); 5] = [
     ("helm.toolkit.fluxcd.io/name", FLUX),
 ];
 const ARGO_CD: &str = "is managed by Argo CD, whose sync would undo the changes; turn off its automated sync first";
-const FLUX: &str = "is managed by Flux, which would undo the changes by itself; suspend it first";
+const FLUX: &str = "is managed by Flux, which would undo the changes automatically; suspend it first";
 
 /// A sentence for each tool that manages the object. It begins with the object's name.
 pub(crate) fn deployment_tool_notes(object: &Value) -> impl Iterator<Item = String> {

@@ -11,7 +11,7 @@ use crate::base::{ErrorClass, HasReason, Reason, ReportedError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
-    #[error("environment variable {what} is not set; want a pod with a service account token")]
+    #[error("environment variable {what} is not set: run this command in a pod with a service account token")]
     NotInAPod { what: &'static str },
     #[error("cannot read {}", file.display())]
     Unreadable { file: PathBuf, source: io::Error },
@@ -22,7 +22,7 @@ pub enum ApiError {
     InvalidName(String),
     #[error("the API server is unreachable")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("the API server does not respond within {} s", within.as_secs())]
+    #[error("the API server did not respond within {} s", within.as_secs())]
     TimedOut { within: Duration },
     #[error("{what} is larger than {most} bytes")]
     TooLarge { what: String, most: usize },

@@ -66,7 +66,7 @@ pub fn encode_first_snapshot(
 
 pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, ReportedError> {
     if bytes.len() > MAX_BYTES {
-        return Err(corrupt(format!("has {} bytes; want at most {MAX_BYTES} after formatting", bytes.len())));
+        return Err(corrupt(format!("has {} bytes, expected at most {MAX_BYTES} after formatting", bytes.len())));
     }
     // The disk was full, or the file was copied incompletely.
     let truncated = || {

@@ -91,7 +91,7 @@ const READ_ELSEWHERE: &[&str] = &[
 /// The replacements of removed keys, by the prefix of the key (from Kafka's upgrade notes). Others have none.
 const REPLACEMENTS: &[(&str, &str)] = &[
     ("auto.include.jmx.reporter", "use metric.reporters"),
-    ("broker.id.generation.enable", "each node has its node.id"),
+    ("broker.id.generation.enable", "each node has its own node.id"),
     ("delegation.token.master.key", "use delegation.token.secret.key"),
     ("eligible.leader.replicas.enable", "use the feature eligible.leader.replicas.version"),
     ("group.share.enable", "use the feature share.version"),
@@ -102,7 +102,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
     ),
     ("password.encoder.", "it was only for passwords in ZooKeeper"),
-    ("reserved.broker.max.id", "each node has its node.id"),
+    ("reserved.broker.max.id", "each node has its own node.id"),
     ("unstable.metadata.versions.enable", "use unstable.feature.versions.enable"),
     ("zookeeper.", "KRaft controllers replace ZooKeeper"),
 ];

@@ -17,18 +17,20 @@ pub struct JaasEntry {
 /// Options are counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum JaasError {
-    #[error("the JAAS line does not begin with the class of a login module")]
+    #[error("the JAAS configuration does not begin with the class of a login module")]
     ModuleMissing,
-    #[error("the JAAS line has no flag after its login module; want `required`")]
+    #[error("the JAAS configuration has no flag after its login module, expected `required`")]
     FlagMissing,
-    #[error("option {0} of the JAAS line is malformed; want name=\"value\", with straight double quotes")]
+    #[error("option {0} of the JAAS configuration is malformed, expected name=\"value\", with straight double quotes")]
     OptionMalformed(usize),
-    #[error("the JAAS line does not end with ';'")]
+    #[error("the JAAS configuration does not end with ';'")]
     SemicolonMissing,
-    #[error("the JAAS line continues after its ';'; want one login module")]
+    #[error("the JAAS configuration continues after its ';', expected one login module")]
     TextAfterEntry,
     /// As in a JAAS file, or in the variable of a config provider.
-    #[error("the JAAS line has a brace outside of quotes; want only the login module, its flag and its options")]
+    #[error(
+        "the JAAS configuration has a brace outside of quotes, expected only the login module, its flag and its options"
+    )]
     UnquotedBrace,
 }
 

@@ -41,12 +41,12 @@ impl MetaProperties {
             ("1", _) => "node.id",
             ("0", _) => "broker.id",
             (_, Ok(newer @ 2..)) => {
-                let defect = format!("has version {newer}, from a newer Kafka; want version 1");
+                let defect = format!("has version {newer} (from a newer Kafka), expected version 1");
                 return Err(error(Reason::MetaPropertiesFromNewerKafka, &defect));
             }
             _ => {
                 let found: String = version.chars().take(40).collect();
-                return Err(invalid(&format!("has version {found:?}; want 1")));
+                return Err(invalid(&format!("has version {found:?}, expected 1")));
             }
         };
         let cluster_id = required("cluster.id")?.to_owned();
@@ -139,9 +139,9 @@ mod tests {
             ("broker.id=1\ncluster.id=x", "ok"),
             ("version=0\nnode.id=1\ncluster.id=x", "has no broker.id"),
             ("version=1\nbroker.id=1\ncluster.id=x", "has no node.id"),
-            ("version=2\nnode.id=1\ncluster.id=x", "has version 2, from a newer Kafka"),
-            ("version=one", "has version \"one\"; want 1"),
-            ("version=-1", "has version \"-1\"; want 1"),
+            ("version=2\nnode.id=1\ncluster.id=x", "has version 2 (from a newer Kafka)"),
+            ("version=one", "has version \"one\", expected 1"),
+            ("version=-1", "has version \"-1\", expected 1"),
             ("version=1\nnode.id=-1\ncluster.id=x", "has an invalid node.id: node id \"-1\" is not a whole number"),
             ("version=1\nnode.id=1\ncluster.id=x\ndirectory.id=x", "has an invalid directory.id: id \"x\" is not 16"),
             ("a=\\u", "is not a valid properties file: line 1: "),

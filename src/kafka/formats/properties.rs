@@ -17,7 +17,7 @@ pub(crate) const MAX_BYTES: usize = 1024 * 1024;
 /// U+FFFD. Kafka cannot store it either: all its encodings are UTF-8.
 pub fn parse_properties(bytes: &[u8]) -> Result<Vec<(String, String)>, ReportedError> {
     if bytes.len() > MAX_BYTES {
-        let message = format!("the file has {} bytes; want at most {MAX_BYTES}", bytes.len());
+        let message = format!("the file has {} bytes, expected at most {MAX_BYTES}", bytes.len());
         return Err(ReportedError::new(Reason::PropertiesTooLarge, message));
     }
     let mut rest = (0..).zip(bytes.iter().copied()).peekable();
@@ -173,7 +173,7 @@ fn hexadecimal(bytes: &mut impl Iterator<Item = ByteAtOffset>) -> Option<u16> {
 fn malformed_escape(bytes: &[u8], at: u32) -> ReportedError {
     let before = String::from_utf8_lossy(bytes.split_at(at as usize).0).replace("\r\n", "\n");
     let line = before.matches(['\n', '\r']).count() + 1;
-    let message = format!("line {line}: \\u is not followed by four hexadecimal digits; want \\\\ for a backslash");
+    let message = format!("line {line}: \\u is not followed by four hexadecimal digits: write \\\\ for a backslash");
     ReportedError::new(Reason::PropertiesInvalid, message)
 }
 

@@ -34,7 +34,7 @@ pub struct Record {
 pub enum RecordBatchError {
     #[error("the last record batch is cut off")]
     Truncated,
-    #[error("a record batch has checksum {found:08x}; want {computed:08x}, the checksum of its content")]
+    #[error("a record batch has checksum {found:08x}, expected {computed:08x} (the checksum of its content)")]
     Checksum { found: u32, computed: u32 },
     /// A value that no Kafka writes in such a batch.
     #[error("a record batch has an invalid {field}: {value}")]

@@ -52,7 +52,7 @@ pub fn decode_dynamic_config(reader: WireReader<'_>, key: &str) -> Result<Option
 pub fn parse_min_insync_replicas(value: &str) -> Result<u32, ResponseError> {
     value.parse().map_err(|_| {
         let found = sanitize_peer_text(value);
-        ResponseError::Invalid(format!("the response has {MIN_INSYNC_REPLICAS} {found:?}; want a number"))
+        ResponseError::Invalid(format!("the response has {MIN_INSYNC_REPLICAS} {found:?}, expected a number"))
     })
 }
 
@@ -200,7 +200,7 @@ mod tests {
         check(&[(2, "a", 0, KEY, None), b], Err(missing));
         let unauthorized = "the response is TOPIC_AUTHORIZATION_FAILED, error 29 (no)";
         check(&[(2, "a", 29, KEY, None), b], Err(unauthorized));
-        let invalid = "the response has min.insync.replicas \"-1\"; want a number";
+        let invalid = "the response has min.insync.replicas \"-1\", expected a number";
         check(&[(2, "a", 0, KEY, Some("-1")), b], Err(invalid));
     }
 

@@ -537,8 +537,8 @@ impl KafkaConnection {
 
     async fn require_common_version(&mut self, api: KafkaApi) -> Result<KafkaApi, ConnectionError> {
         self.common_version(api).await?.ok_or_else(|| {
-            let want = "want a listener of the right role, in KRaft mode";
-            self.peer_error(Reason::PeerResponseInvalid, format!("does not support {}; {want}", api.name))
+            let want = "expected a listener of a node with the right role, in KRaft mode";
+            self.peer_error(Reason::PeerResponseInvalid, format!("does not support {}, {want}", api.name))
         })
     }
 
@@ -570,7 +570,7 @@ impl KafkaConnection {
         match mechanism {
             LoginMechanism::Plain => self.authenticate(login, &sasl::plain_message(login)).await.map(drop),
             LoginMechanism::Scram(mechanism) => {
-                let context = format!("cannot log in at {}", self.address);
+                let context = format!("cannot log in to {}", self.address);
                 let random = random_bytes().map_err(|error| ConnectionError::Other(error.context(context)))?;
                 let first = ScramClientFirst::new(mechanism, login.username(), login.password(), random);
                 let server_first = self.authenticate(login, &first.message()).await?;
@@ -651,11 +651,11 @@ impl KafkaConnection {
         }
         // A TLS alert begins with 21 and major version 3. As a length that would be 337 MB.
         if length.starts_with(&[21, 3]) {
-            return Err(self.peer_error(Reason::TlsHandshakeFailed, "requires TLS; the connection was without TLS"));
+            return Err(self.peer_error(Reason::TlsHandshakeFailed, "requires TLS, but the connection did not use TLS"));
         }
         let length = u32::from_be_bytes(length) as usize;
         if length > max_bytes {
-            let defect = format!("announces a response of {length} bytes; want at most {max_bytes}");
+            let defect = format!("announces a response of {length} bytes, expected at most {max_bytes}");
             return Err(self.peer_error(Reason::PeerResponseInvalid, defect));
         }
         Ok(length)

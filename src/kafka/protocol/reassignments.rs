@@ -127,7 +127,7 @@ pub fn decode_list_reassignments(
             }
             reassignments.insert((topic.to_owned(), partition), OngoingReassignment { replicas, adding, removing });
             if reassignments.len() > MAX_REASSIGNMENTS {
-                let message = format!("more than {MAX_REASSIGNMENTS} partitions are reassigned");
+                let message = format!("more than {MAX_REASSIGNMENTS} partitions are being reassigned");
                 return Err(ResponseError::Invalid(message));
             }
             Ok(())

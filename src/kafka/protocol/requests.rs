@@ -251,7 +251,7 @@ impl KafkaApi {
         let mut reader = WireReader::new(response);
         let found = reader.i32()?;
         if found != correlation_id {
-            let message = format!("the response has correlation id {found}; want {correlation_id}");
+            let message = format!("the response has correlation id {found}, expected {correlation_id}");
             return Err(ResponseError::Invalid(message));
         }
         // The headers of these two have no tagged fields (`ApiMessageType.responseHeaderVersion`, KIP-511).
@@ -428,7 +428,7 @@ pub(crate) mod tests {
         check::<AddRaftVoterRequest>(KafkaApi::ADD_RAFT_VOTER);
         check::<RemoveRaftVoterRequest>(KafkaApi::REMOVE_RAFT_VOTER);
         let error = KafkaApi::METADATA.response_body(&[0, 0, 0, 5, 0], 6).unwrap_err();
-        assert_eq!(error.to_string(), "the response has correlation id 5; want 6");
+        assert_eq!(error.to_string(), "the response has correlation id 5, expected 6");
     }
 
     #[test]

@@ -37,7 +37,7 @@ impl SaslLogin {
         let invalid = |message: &str| Err(ReportedError::new(Reason::CredentialsInvalid, message));
         for (what, length) in [("user name", username.len()), ("password", password.len())] {
             if !(1..=MAX_BYTES).contains(&length) {
-                return invalid(&format!("the {what} has {length} bytes; want 1 to {MAX_BYTES}"));
+                return invalid(&format!("the {what} has {length} bytes, expected 1 to {MAX_BYTES}"));
             }
         }
         // PLAIN has a NUL byte between user name and password.
@@ -74,8 +74,8 @@ impl FromStr for LoginMechanism {
         if text == "PLAIN" {
             return Ok(Self::Plain);
         }
-        let want = "want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
-        text.parse().map(Self::Scram).map_err(|_| format!("SASL mechanism {text:?} is not supported; {want}"))
+        let want = "expected PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
+        text.parse().map(Self::Scram).map_err(|_| format!("SASL mechanism {text:?} is not supported, {want}"))
     }
 }
 
@@ -226,10 +226,10 @@ mod tests {
     fn unusable_user_names_and_passwords_are_refused() {
         let long = "x".repeat(1025);
         for (username, password, want) in [
-            ("", "b", "the user name has 0 bytes; want 1 to 1024"),
-            (&long, "b", "the user name has 1025 bytes; want 1 to 1024"),
-            ("a", "", "the password has 0 bytes; want 1 to 1024"),
-            ("a", &long, "the password has 1025 bytes; want 1 to 1024"),
+            ("", "b", "the user name has 0 bytes, expected 1 to 1024"),
+            (&long, "b", "the user name has 1025 bytes, expected 1 to 1024"),
+            ("a", "", "the password has 0 bytes, expected 1 to 1024"),
+            ("a", &long, "the password has 1025 bytes, expected 1 to 1024"),
             ("a\0", "b", "user name or password contains a NUL byte, which SASL does not allow"),
             ("a", "b\0", "user name or password contains a NUL byte, which SASL does not allow"),
         ] {

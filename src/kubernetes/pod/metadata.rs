@@ -39,13 +39,13 @@ pub fn parse_pod_metadata(
     };
     let read_value = |variable: &str, file: &str| match (trimmed(environment, variable), trimmed(files, file)) {
         (Some(a), Some(b)) if a != b => Err(invalid(format!(
-            "{variable} is {a:?}, and {folder}/{file} contains {b:?}; want the same in both, or only one"
+            "{variable} is {a:?}, but {folder}/{file} contains {b:?}: use the same value in both, or set only one"
         ))),
         (a, b) => Ok(a.or(b)),
     };
     let name = read_value("POD_NAME", "name")?.ok_or_else(|| {
-        let wanted = "want the pod's name, <stateful-set>-<ordinal>";
-        invalid(format!("POD_NAME is not set, and there is no file {folder}/name; {wanted}"))
+        let wanted = "set it to the pod's name, <stateful-set>-<ordinal>";
+        invalid(format!("POD_NAME is not set, and there is no file {folder}/name: {wanted}"))
     })?;
     let read_ip = |variable: &str, file: &str| {
         let Some(text) = read_value(variable, file)? else { return Ok(None) };
@@ -98,19 +98,20 @@ mod tests {
         check(
             &[],
             &[],
-            "POD_NAME is not set, and there is no file /etc/podinfo/name; want the pod's name, <stateful-set>-<ordinal>",
+            "POD_NAME is not set, and there is no file /etc/podinfo/name: set it to the pod's name, \
+             <stateful-set>-<ordinal>",
         );
         check(
             &[("POD_NAME", "kafka")],
             &[],
-            r#"POD_NAME: pod name "kafka" has no ordinal; want <stateful-set>-<ordinal>"#,
+            r#"POD_NAME: pod name "kafka" has no ordinal, expected <stateful-set>-<ordinal>"#,
         );
         check(&[("POD_NAME", "kafka-0"), ("POD_IP", "ten")], &[], r#"POD_IP: "ten" is not an IP address"#);
         check(&[("POD_NAME", "kafka-0")], &[("ip", "ten")], r#"/etc/podinfo/ip: "ten" is not an IP address"#);
         check(
             &[("POD_NAME", "kafka-0")],
             &[("name", "kafka-1")],
-            r#"POD_NAME is "kafka-0", and /etc/podinfo/name contains "kafka-1"; want the same in both, or only one"#,
+            r#"POD_NAME is "kafka-0", but /etc/podinfo/name contains "kafka-1": use the same value in both, or set only one"#,
         );
     }
 }

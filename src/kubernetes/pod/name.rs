@@ -47,14 +47,14 @@ impl FromStr for PodName {
     fn from_str(name: &str) -> Result<Self, String> {
         let error = |problem| format!("pod name {:?}{problem}", name.chars().take(253).collect::<String>());
         if !is_dns_name(name) {
-            return Err(error(" is not a DNS name; want lower-case letters, digits, '-' and '.', at most 253 of them"));
+            return Err(error(" is not a DNS name, expected at most 253 lower-case letters, digits, '-' and '.'"));
         }
         let (stateful_set, digits) = name.rsplit_once('-').unwrap_or_default();
         let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         // A StatefulSet writes ordinals without leading zeros, so "kafka-007" is not one of its pods.
         let is_padded = digits.len() > 1 && digits.starts_with('0');
         if stateful_set.is_empty() || !is_number || is_padded {
-            return Err(error(" has no ordinal; want <stateful-set>-<ordinal>"));
+            return Err(error(" has no ordinal, expected <stateful-set>-<ordinal>"));
         }
         let ordinal = digits.parse::<u32>().ok().filter(|ordinal| *ordinal <= MAX_ORDINAL);
         let ordinal = ordinal.ok_or_else(|| error(": ordinal is greater than 2147483647"))?;
@@ -84,9 +84,9 @@ mod tests {
         let check = |input: &str, want: &str| {
             assert_eq!(input.parse::<PodName>().unwrap_err(), want);
         };
-        check("kafka", r#"pod name "kafka" has no ordinal; want <stateful-set>-<ordinal>"#);
-        check("kafka-x", r#"pod name "kafka-x" has no ordinal; want <stateful-set>-<ordinal>"#);
-        check("kafka-01", r#"pod name "kafka-01" has no ordinal; want <stateful-set>-<ordinal>"#);
+        check("kafka", r#"pod name "kafka" has no ordinal, expected <stateful-set>-<ordinal>"#);
+        check("kafka-x", r#"pod name "kafka-x" has no ordinal, expected <stateful-set>-<ordinal>"#);
+        check("kafka-01", r#"pod name "kafka-01" has no ordinal, expected <stateful-set>-<ordinal>"#);
         check("kafka-4294967296", r#"pod name "kafka-4294967296": ordinal is greater than 2147483647"#);
         check("kafka-2147483648", r#"pod name "kafka-2147483648": ordinal is greater than 2147483647"#);
         for name in ["", "-0", "Kafka-0", "kafka-\u{661}", "kafka-0\n", "kafka/../-0"] {
