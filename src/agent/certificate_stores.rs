@@ -81,7 +81,10 @@ pub(crate) trait CertificateStores {
 
     /// A task after which the one above returns the present trust anchors of the signer, and no cached ones.
     fn refresh_anchors_task(&self) -> Result<SourceTask<()>, RenewalError> {
-        Err(RenewalError::new(Reason::StoreNotManaged, "kraftlet does not write this truststore: the node is attached"))
+        Err(RenewalError::new(
+            Reason::StoreNotManaged,
+            "kraftlet does not write this truststore: the agent runs in attach mode",
+        ))
     }
 
     /// Refuses a certificate that would not work now. `in_use` is the one that it would replace.
@@ -91,7 +94,10 @@ pub(crate) trait CertificateStores {
     fn install(&self, part: StoreRole, wanted: &CertificateBundle, keep: bool) -> Result<(), RenewalError>;
 
     fn roll_back(&self, _part: StoreRole) -> Result<(), RenewalError> {
-        Err(RenewalError::new(Reason::StoreNotManaged, "kraftlet does not write these stores: the node is attached"))
+        Err(RenewalError::new(
+            Reason::StoreNotManaged,
+            "kraftlet does not write these stores: the agent runs in attach mode",
+        ))
     }
 }
 
@@ -356,7 +362,7 @@ impl CertificateStores for AttachedStores {
 pub(super) fn blocking_task<T: Send + 'static>(
     task: impl FnOnce() -> Result<T, RenewalError> + Send + 'static,
 ) -> SourceTask<T> {
-    let ended = |_| RenewalError::new(Reason::FetchFailed, "the task that reads the source ended unexpectedly");
+    let ended = |_| RenewalError::new(Reason::FetchFailed, "the task that reads the source exited unexpectedly");
     Box::pin(async move { tokio::task::spawn_blocking(task).await.map_err(ended)? })
 }
 

@@ -75,7 +75,7 @@ impl OrderProgress {
     }
 
     pub(crate) fn report_limit_exceeded(&self) {
-        let message = "too many orders of this kind are open; try again later";
+        let message = "too many requests of this kind are in progress; try again later";
         self.report(OrderState::Failed, Reason::OrderLimitExceeded, message);
     }
 }

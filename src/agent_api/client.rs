@@ -59,11 +59,11 @@ pub enum AgentError {
     #[error("{address} did not respond in time")]
     TimedOut { address: String },
     /// The response is not HTTP, is too long or is incomplete.
-    #[error("the response of {address} is not from a kraftlet agent: {what}")]
+    #[error("the response from {address} is not from a kraftlet agent: {what}")]
     NotAnAgent { address: String, what: BoundedText },
     #[error("{address} refused the request: {message} [{reason}]")]
     Refused { address: String, status: u16, reason: BoundedText, message: BoundedText },
-    #[error("cannot read the response of {address}")]
+    #[error("cannot read the response from {address}")]
     Unreadable { address: String, source: DocumentError },
 }
 

@@ -106,7 +106,7 @@ macro_rules! order_paths {
             pub(crate) fn parse(path: &str, $body: &[u8]) -> Result<Self, String> {
                 match path {
                     $($path => Ok($order),)+
-                    _ => Err(format!("{path} takes no orders")),
+                    _ => Err(format!("{path} does not accept commands")),
                 }
             }
         }
@@ -139,14 +139,14 @@ impl OrderKind {
     }
 
     pub fn parse_forget_old_trust(body: &[u8]) -> Result<Self, String> {
-        let missing = r#"the order names no certificate; want {"certificate": "<name>"}"#;
+        let missing = r#"the request does not specify a certificate, expected {"certificate": "<name>"}"#;
         Ok(Self::ForgetOldTrust { certificate: parse_certificate(body)?.ok_or(missing)? })
     }
 
     pub fn parse_log_level(body: &[u8]) -> Result<Self, String> {
         let body: Json = serde_json::from_slice(body).unwrap_or_default();
         let level = body.get("level").and_then(Json::as_str).and_then(LogLevel::from_name);
-        let invalid = r#"the order names no log level; want {"level": "error|warn|info|debug"}"#;
+        let invalid = r#"the request does not specify a log level, expected {"level": "error|warn|info|debug"}"#;
         Ok(Self::SetLogLevel(level.ok_or(invalid)?))
     }
 
@@ -172,7 +172,7 @@ impl OrderKind {
 pub(super) const SCALE_DOWN_PATH: &str = "/v1/scale-down";
 
 fn unreadable(error: &serde_json::Error) -> String {
-    format!("the order cannot be read: {}", BoundedText::new(error))
+    format!("the request cannot be read: {}", BoundedText::new(error))
 }
 
 fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {
@@ -182,7 +182,7 @@ fn parse_certificate(body: &[u8]) -> Result<Option<BoundedText>, String> {
     let body: OrderBody = serde_json::from_slice(body).map_err(|error| unreadable(&error))?;
     // A newer plugin may add keys. But an order without a certificate is for all of them, so it has no unknown key.
     if let (None, Some(key)) = (&body.certificate, body.unknown.keys().next()) {
-        return Err(format!("the order cannot be read: unknown field `{key}`; want `certificate`"));
+        return Err(format!("the request cannot be read: unknown field `{key}`, expected `certificate`"));
     }
     Ok(body.certificate.map(BoundedText::new))
 }
@@ -201,11 +201,11 @@ mod tests {
             (r#"{"certificate": null}"#, Ok(None)),
             (r#"{"certificate": "node"}"#, Ok(node())),
             (r#"{"certificate": "node", "newer": [1]}"#, Ok(node())),
-            (r#"{"certifikate": "node"}"#, Err("the order cannot be read: unknown field `certifikate`")),
-            (r#"{"certificate": 7}"#, Err("the order cannot be read: invalid type: integer `7`")),
-            ("{", Err("the order cannot be read: EOF")),
-            ("[", Err("the order cannot be read: invalid type: sequence")),
-            ("\u{0}", Err("the order cannot be read: expected value")),
+            (r#"{"certifikate": "node"}"#, Err("the request cannot be read: unknown field `certifikate`")),
+            (r#"{"certificate": 7}"#, Err("the request cannot be read: invalid type: integer `7`")),
+            ("{", Err("the request cannot be read: EOF")),
+            ("[", Err("the request cannot be read: invalid type: sequence")),
+            ("\u{0}", Err("the request cannot be read: expected value")),
         ] {
             match (OrderKind::parse_renew(body.as_bytes()), want) {
                 (Ok(order), Ok(certificate)) => {
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn forget_old_trust_requires_a_certificate() {
         let error = OrderKind::parse_forget_old_trust(b"{}").unwrap_err();
-        assert_eq!(error, "the order names no certificate; want {\"certificate\": \"<name>\"}");
+        assert_eq!(error, "the request does not specify a certificate, expected {\"certificate\": \"<name>\"}");
         let order = OrderKind::ForgetOldTrust { certificate: BoundedText::new("node") };
         assert_eq!(OrderKind::parse_forget_old_trust(order.body().to_string().as_bytes()), Ok(order));
     }

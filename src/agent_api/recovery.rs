@@ -36,7 +36,7 @@ impl RecoveryCall {
         let answer = match serde_json::from_slice(&self.body) {
             Ok(request) => result_response(execute(request).await),
             Err(_) => {
-                let refusal = ReportedError::new(Reason::OrderInvalid, "the request is not one of a recovery");
+                let refusal = ReportedError::new(Reason::OrderInvalid, "the request is not a valid recovery request");
                 refusal_response(StatusCode::BAD_REQUEST, &refusal)
             }
         };
@@ -73,7 +73,8 @@ pub(crate) async fn recovery_response(calls: &mpsc::Sender<RecoveryCall>, body: 
     // If the queue is full or closed, the call is dropped together with its sender.
     let _ = calls.try_send(RecoveryCall { body, response });
     responded.await.unwrap_or_else(|_| {
-        let busy = ReportedError::retryable(Reason::OrderLimitExceeded, "the agent is busy or stops; try again");
+        let busy =
+            ReportedError::retryable(Reason::OrderLimitExceeded, "the agent is busy or shutting down; try again");
         refusal_response(StatusCode::SERVICE_UNAVAILABLE, &busy)
     })
 }

@@ -71,19 +71,20 @@ pub struct HostNames {
 pub(crate) enum RouteRefusal {
     #[error(
         "there is no such path on this port; the read port has /, /readyz, /livez, /startupz, /v1/status, \
-         /v1/safe-to-stop, /v1/safe-to-remove, {LOG_ENDS_PATH} and /metrics, the orders port {PRESTOP_PATH}, {}, \
-         {CLIENTS_PATH}, {REVOCATIONS_PATH}, {REVOKE_PATH}, {RECOVERY_PATH} and {ORDERS_PATH}<number>, and both \
-         {SCALE_DOWN_PATH}",
+         /v1/safe-to-stop, /v1/safe-to-remove, {LOG_ENDS_PATH} and /metrics, the orders port has {PRESTOP_PATH}, {}, \
+         {CLIENTS_PATH}, {REVOCATIONS_PATH}, {REVOKE_PATH}, {RECOVERY_PATH} and {ORDERS_PATH}<number>, and both ports \
+         have {SCALE_DOWN_PATH}",
         OrderKind::PATHS.join(", ")
     )]
     NotFound,
-    #[error("the method is not allowed for this path; want {0}")]
+    #[error("the method is not allowed for this path, expected {0}")]
     MethodNotAllowed(&'static str),
     /// Possibly DNS rebinding.
-    #[error("the Host header is not allowed; want an IP address, localhost, or a full name in the pod's namespace")]
+    #[error("the Host header is not allowed, expected an IP address, localhost, or a full name in the pod's namespace")]
     UnknownHost,
     #[error(
-        "requests from a browser are refused; want no Origin header, and the header {ORDER_HEADER}: {ORDER_HEADER_VALUE}"
+        "requests from a browser are refused: omit the Origin header, and send the header {ORDER_HEADER}: \
+         {ORDER_HEADER_VALUE}"
     )]
     FromBrowser,
 }
@@ -196,7 +197,9 @@ pub(crate) fn verdict_wait(query: Option<&str>) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     };
     let wait = parse_duration(&text).filter(|wait| *wait <= MAX_OBSERVATION_AGE && !text.starts_with('-'));
-    wait.ok_or_else(|| format!("wait is invalid; want a duration such as 5s, up to {}s", MAX_OBSERVATION_AGE.as_secs()))
+    wait.ok_or_else(|| {
+        format!("wait is invalid, expected a duration such as 5s, up to {}s", MAX_OBSERVATION_AGE.as_secs())
+    })
 }
 
 fn order_number(path: &str) -> Option<u64> {

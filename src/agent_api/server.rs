@@ -316,7 +316,7 @@ fn scale_down_response(port: AgentPort, server: &AgentServerState, source: IpAdd
         return refusal_response(StatusCode::FORBIDDEN, Reason::ScaleDownNotAutomatic, message);
     }
     let Ok(ScaleDownBody { replicas }) = serde_json::from_slice(body) else {
-        let message = r#"the request cannot be read; want {"replicas": <number>}"#;
+        let message = r#"the request cannot be read, expected {"replicas": <number>}"#;
         return refusal_response(StatusCode::BAD_REQUEST, Reason::OrderInvalid, message);
     };
     if replicas < policy.own_replicas {
@@ -349,7 +349,8 @@ async fn access_response(context: &AgentServerContext, query: AccessQuery) -> Ht
     let (reply, replied) = oneshot::channel();
     // If the queue is full or closed, the request is dropped together with its sender.
     let _ = context.access_requests.try_send(AccessRequest { query, reply });
-    let busy = |_| ReportedError::new(Reason::OrderLimitExceeded, "the agent is busy or stops; try again later");
+    let busy =
+        |_| ReportedError::new(Reason::OrderLimitExceeded, "the agent is busy or shutting down; try again later");
     match replied.await.map_err(busy).flatten() {
         Ok(document) => response(StatusCode::OK, "application/json", document),
         Err(error) => refusal_response(StatusCode::SERVICE_UNAVAILABLE, error.reason(), error_chain(&error)),
@@ -379,7 +380,7 @@ fn accept_order(server: &AgentServerState, order: Result<OrderKind, String>) -> 
     let (reason, message) = match server.context.orders.try_send(AcceptedOrder { number, kind }) {
         Ok(()) => return json_response(StatusCode::ACCEPTED, &OrderAcceptedBody { order: number }),
         Err(TrySendError::Full(_)) => {
-            (Reason::OrderLimitExceeded, "the order queue of the agent is full; try again later")
+            (Reason::OrderLimitExceeded, "the agent's request queue is full; try again later")
         }
         Err(TrySendError::Closed(_)) => (Reason::AgentStopping, "the agent is shutting down"),
     };
@@ -395,7 +396,8 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
     let is_issued = (server.first_order..server.next_order.load(Ordering::Relaxed)).contains(&number);
     let is_dropped = snapshot.orders.iter().any(|order| order.number > number);
     if !is_issued || is_dropped {
-        let message = format!("order {number} is unknown; the agent started at {}", rfc3339(snapshot.agent.started_at));
+        let message =
+            format!("request {number} is unknown; the agent started at {}", rfc3339(snapshot.agent.started_at));
         return refusal_response(StatusCode::GONE, Reason::OrderUnknown, message);
     }
     let order = OrderStatus {
@@ -403,7 +405,7 @@ fn order_status_response(server: &AgentServerState, number: u64) -> HttpResponse
         accepted_at: snapshot.taken_at,
         state: OrderState::Running,
         reason: Reason::OrderAccepted.into(),
-        message: BoundedText::new("the order is queued and has not started yet"),
+        message: BoundedText::new("the request is queued and has not started yet"),
     };
     json_response(StatusCode::OK, &order)
 }

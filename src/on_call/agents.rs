@@ -51,8 +51,8 @@ pub(crate) fn select_orders_ports(args: &AgentArgs) -> Result<Vec<SelectedAgent>
         let address = address.to_string();
         if let Some(other) = by_address.insert(address.clone(), name) {
             let message = format!(
-                "the agents of {other} and {name} both accept orders at {address}, which is reachable only from their \
-                 own pod or machine; run the command there"
+                "the agents of {other} and {name} both accept commands at {address}, which is reachable only from \
+                 their own pod or machine: run the command there"
             );
             return Err(CommandError::new(Exit::Usage, Reason::AgentAddressDuplicate, message));
         }
@@ -71,10 +71,9 @@ fn select_agents(
     if let Some(attached) = AttachedAgent::from_environment()? {
         attached.check_selection(&args.inputs, "status")?;
         if args.all {
-            print_note(
-                Severity::Note
-                    .label("an attached sidecar has no list of the other nodes; kubectl kraftlet reaches all"),
-            );
+            print_note(Severity::Note.label(
+                "a sidecar in attach mode has no list of the other nodes: use kubectl kraftlet to reach all nodes",
+            ));
         }
         let address = AgentTarget::Direct(attached_address(&attached).to_string());
         return Ok(vec![SelectedAgent { name: attached.pod, address }]);

@@ -30,8 +30,8 @@ use crate::{agent_api, program};
   kraftlet renew --all                      # all nodes, if they run on this machine
   kraftlet renew --address 127.0.0.1:9641   # through kubectl port-forward
 
-With --all, one node renews first. When it is verified, all others renew at once. If it fails, they are skipped.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
+With --all, one node renews first. After it is verified, the others renew in parallel. If it fails, they are skipped.
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; \
 64 wrong settings or usage.")]
 pub struct RenewArgs {
     #[command(flatten)]
@@ -54,9 +54,10 @@ pub struct RenewArgs {
 
 After a CA rotation, kraftlet removes the old CA when no node needs it. If the truststore is also used \
 to authenticate clients, kraftlet keeps the old CA until it expires, because clients may still have \
-its certificates. Run this command when none has. It does not check that; kubectl kraftlet forget-old-trust \
---dry-run names the clients that the nodes have seen. A CA that a node still needs is kept.
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; \
+certificates from it. Run this command when no client has one any more. The command does not check this, but \
+kubectl kraftlet forget-old-trust --dry-run lists the clients that the nodes have seen. \
+A CA that a node still needs is kept.
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; \
 64 wrong settings or usage.")]
 pub struct ForgetOldTrustArgs {
     #[command(flatten)]
@@ -200,7 +201,7 @@ async fn send_to_one(
 }
 
 fn accepted_line(agent: &SelectedAgent, number: u64) -> String {
-    format!("{}: accepted as order {number}", agent.name)
+    format!("{}: accepted as request {number}", agent.name)
 }
 
 /// Returns a line with the result.
@@ -288,9 +289,9 @@ pub fn print_line(bar: &ProgressBar, line: &str) {
 }
 
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let time = parse_duration(text).ok_or("want a duration such as 90s or 2m")?;
+    let time = parse_duration(text).ok_or("expected a duration such as 90s or 2m")?;
     let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
-    if range.contains(&time) { Ok(time) } else { Err("want 1s to 24h".to_owned()) }
+    if range.contains(&time) { Ok(time) } else { Err("expected 1s to 24h".to_owned()) }
 }
 
 #[cfg(test)]
@@ -303,11 +304,11 @@ mod tests {
             ("90s", Ok(90)),
             ("2m", Ok(120)),
             ("1h 30m", Ok(5400)),
-            ("0s", Err("want 1s to 24h")),
-            ("-1m", Err("want 1s to 24h")),
-            ("2d", Err("want 1s to 24h")),
-            ("120", Err("want a duration such as 90s or 2m")),
-            ("", Err("want a duration such as 90s or 2m")),
+            ("0s", Err("expected 1s to 24h")),
+            ("-1m", Err("expected 1s to 24h")),
+            ("2d", Err("expected 1s to 24h")),
+            ("120", Err("expected a duration such as 90s or 2m")),
+            ("", Err("expected a duration such as 90s or 2m")),
         ] {
             let want = want.map(Duration::from_secs).map_err(str::to_owned);
             assert_eq!(parse_timeout(text), want, "{text:?}");

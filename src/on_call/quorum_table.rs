@@ -57,8 +57,8 @@ fn voter_summary(quorum: &QuorumEvaluation) -> String {
     let voters = pluralize(quorum.voters.len(), "voter");
     match quorum.spare_voters {
         None => voters,
-        Some(0) => format!("{voters}, none may fail"),
-        Some(spare) => format!("{voters}, {spare} more may fail"),
+        Some(0) => format!("{voters}, none can fail"),
+        Some(spare) => format!("{voters}, {spare} more can fail"),
     }
 }
 
@@ -105,9 +105,8 @@ mod tests {
         let mut behind = named("demo-1");
         behind.controller.as_mut().unwrap().status = ControllerStatus::Behind;
         let got = plain(&render(&[&full_snapshot(), &behind], at(60)));
-        let want = "\
-quorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-1: 2 of 3 voters follow leader 1 in epoch 7; voter 2 has not fetched for 41 s
-leader 1, epoch 7, high watermark 4711, 3 voters, none may fail, observed 1s ago
+        let want = "quorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-1: 2 of 3 voters follow leader 1 in epoch 7; voter 2 has not fetched for 41 s
+leader 1, epoch 7, high watermark 4711, 3 voters, none can fail, observed 1s ago
 
 VOTER  STATUS    LAG  LAST FETCH
 0      CaughtUp  0    0s ago

@@ -31,14 +31,14 @@ use crate::{agent_api, on_call, program, workloads};
 pub(crate) struct ClusterArgs {
     #[command(flatten)]
     pub kubeconfig: KubeconfigArgs,
-    /// The Kafka cluster; needed if the namespace has several
+    /// The Kafka cluster; required if the namespace has several
     #[arg(long, global = true, help_heading = "Global options", value_name = "NAME")]
     pub cluster: Option<String>,
 }
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct OrdersPortArgs {
-    /// The port on which the agents accept orders (agent.ordersPort in the settings)
+    /// The port on which the agents accept commands (agent.ordersPort in the settings)
     #[arg(long = "orders-port", id = "orders_port", value_name = "PORT", default_value_t = DEFAULT_ORDERS_PORT)]
     pub port: u16,
 }
@@ -104,7 +104,7 @@ pub(crate) fn with_api<T>(
     work: impl AsyncFnOnce(ApiClient) -> Result<T, CommandError>,
 ) -> Result<T, CommandError> {
     until_signal(args, access, work)?.map_err(|signal| {
-        CommandError::new(access.exit_code(true), Reason::CommandInterrupted, format!("ended by {signal}"))
+        CommandError::new(access.exit_code(true), Reason::CommandInterrupted, format!("interrupted by {signal}"))
     })
 }
 
@@ -156,7 +156,7 @@ impl ClusterSession {
             let message = format!("cluster {cluster} is stopped; {}", session.start_advice());
             return Err(CommandError::new(exit, Reason::ClusterStopped, message));
         }
-        let error = CommandError::new(exit, Reason::PodsMissing, format!("cluster {cluster} has no pod"));
+        let error = CommandError::new(exit, Reason::PodsMissing, format!("cluster {cluster} has no pods"));
         Err(error.with_advice(&format!("kubectl kraftlet doctor{flags} --cluster {cluster}")))
     }
 

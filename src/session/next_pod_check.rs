@@ -52,7 +52,7 @@ pub(crate) async fn find_obstacle(api: &ApiClient, pod: &ClusterPod) -> ApiResul
     }
     let admitted = match api.create::<Json>(&ApiResource::PODS.in_namespace(api.namespace())?.dry_run(), &next).await {
         Ok(admitted) if is_managed && !has_named(list(admitted.get("spec"), "initContainers"), SIDECAR_CONTAINER) => {
-            return Ok(Some("kraftlet would not be added to the new pod; install the webhook".to_owned()));
+            return Ok(Some("kraftlet would not be added to the new pod: install the webhook".to_owned()));
         }
         Ok(admitted) => admitted,
         Err(ApiError::Rejected { code: 403, message }) if concerns_only_the_dry_run(&message) => next,

@@ -24,14 +24,14 @@ impl ObjectName {
     pub(crate) fn parse_pod(text: &str) -> Result<String, String> {
         match text.parse()? {
             Self::Pod(name) => Ok(name),
-            Self::StatefulSet(_) => Err("want one pod".to_owned()),
+            Self::StatefulSet(_) => Err("expected one pod".to_owned()),
         }
     }
 
     /// Parses `NAME` or `statefulset/NAME`.
     pub(crate) fn parse_stateful_set(text: &str) -> Result<String, String> {
         match text.parse()? {
-            Self::Pod(_) if text.contains('/') => Err("want a StatefulSet".to_owned()),
+            Self::Pod(_) if text.contains('/') => Err("expected a StatefulSet".to_owned()),
             Self::Pod(name) | Self::StatefulSet(name) => Ok(name),
         }
     }
@@ -46,7 +46,7 @@ impl FromStr for ObjectName {
         match kind.to_lowercase().trim_end_matches(".apps") {
             "pod" | "pods" | "po" => Ok(Self::Pod(name.to_owned())),
             "statefulset" | "statefulsets" | "sts" => Ok(Self::StatefulSet(name.to_owned())),
-            _ => Err(format!("found the type {kind:?}; want pod or statefulset")),
+            _ => Err(format!("found the type {kind:?}, expected pod or statefulset")),
         }
     }
 }
@@ -82,10 +82,10 @@ mod tests {
 
     #[test]
     fn other_types_are_refused() {
-        let want = "found the type \"deploy\"; want pod or statefulset";
+        let want = "found the type \"deploy\", expected pod or statefulset";
         assert_eq!("deploy/events".parse::<ObjectName>(), Err(want.to_owned()));
-        assert_eq!(ObjectName::parse_pod("sts/events"), Err("want one pod".to_owned()));
-        assert_eq!(ObjectName::parse_stateful_set("pod/events"), Err("want a StatefulSet".to_owned()));
+        assert_eq!(ObjectName::parse_pod("sts/events"), Err("expected one pod".to_owned()));
+        assert_eq!(ObjectName::parse_stateful_set("pod/events"), Err("expected a StatefulSet".to_owned()));
         assert_eq!(ObjectName::parse_stateful_set("events"), Ok("events".to_owned()));
     }
 }

@@ -29,7 +29,7 @@ impl PodOwner {
             return Some(format!("{kind} {name} is stopped, but its cluster is not"));
         }
         let (count, replicas) = (pods.iter().filter(|pod| self.owns(pod)).count(), self.set.spec.replicas as usize);
-        (count < replicas).then(|| format!("{kind} {name} has {count} pods; want {replicas}"))
+        (count < replicas).then(|| format!("{kind} {name} has {count} pods, expected {replicas}"))
     }
 
     /// The names of the pods that get a changed template, such as a new image, only when a person restarts them. The

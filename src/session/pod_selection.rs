@@ -56,5 +56,5 @@ impl PodSelectionArgs {
 
 /// For the API server, an empty selector matches all pods.
 fn parse_selector(text: &str) -> Result<String, &'static str> {
-    if text.trim().is_empty() { Err("want labels such as role=broker") } else { Ok(text.to_owned()) }
+    if text.trim().is_empty() { Err("expected labels such as role=broker") } else { Ok(text.to_owned()) }
 }

@@ -119,7 +119,7 @@ impl CommandProgress {
     /// Ends a wait that cannot succeed any more. `found` describes the value that has replaced that of the command.
     pub(crate) fn change_undone(&self, found: &str) -> StepError {
         let message = format!(
-            "{}: {found}; a deployment tool or an autoscaler has undone the change. Make the change in git, or pause \
+            "{}: {found}; a deployment tool or an autoscaler has reverted the change. Make the change in git, or pause \
              that tool and run the command again: docs/deploy-from-git.md#steps-by-hand",
             self.operation
         );

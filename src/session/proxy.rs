@@ -105,7 +105,7 @@ impl KubectlProxy {
                 return Err(failure(message));
             }
             if Instant::now() >= deadline {
-                return Err(failure(format!("no socket after {} s", START_TIMEOUT.as_secs())));
+                return Err(failure(format!("its socket did not appear within {} s", START_TIMEOUT.as_secs())));
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -24,8 +24,10 @@ impl SettingsConfigMap {
     /// From the ConfigMap that the pod names.
     pub(crate) async fn read(session: &ClusterSession, pod: &ClusterPod) -> Result<Self, CommandError> {
         let name = pod.metadata.annotations.cluster.as_ref().ok_or_else(|| {
-            let message =
-                format!("{} has no annotation {CLUSTER_ANNOTATION}; want the name of its ConfigMap", pod.name());
+            let message = format!(
+                "{} has no annotation {CLUSTER_ANNOTATION}: set it to the name of the ConfigMap with the settings",
+                pod.name()
+            );
             CommandError::new(Exit::ActionRequired, Reason::SettingsAnnotationMissing, message)
         })?;
         let object = format!("ConfigMap {name}");
@@ -33,7 +35,7 @@ impl SettingsConfigMap {
         let ConfigMap { metadata, mut data } = session.config_map(name).await.map_err(unreadable)?;
         let text = data.remove(SETTINGS_KEY).ok_or_else(|| {
             let keys = Vec::from_iter(data.into_keys()).join(", ");
-            let message = format!("{object} has the keys {keys:?}; want {SETTINGS_KEY}");
+            let message = format!("{object} has the keys {keys:?}, expected {SETTINGS_KEY}");
             CommandError::new(Exit::Usage, Reason::SettingsMissing, message)
         })?;
         let cluster = cluster::parse_settings(&format!("{object} key {SETTINGS_KEY}"), text.as_bytes())
@@ -59,8 +61,8 @@ pub(crate) async fn check_formed_mark(api: &ApiClient, cluster: &Cluster) -> Res
     if !state::lacks_formed_mark(api, cluster).await? {
         return Ok(());
     }
-    let message = "neither the settings nor the webhook's record mark the cluster as formed, so its pods could not start \
-                   again; if it has had a leader, set `formed: true` in the settings, or try again in a minute if the \
-                   webhook is installed";
+    let message = "neither the settings nor the webhook have marked the cluster as formed, so its pods would fail to \
+        restart; if it has had a leader, set `formed: true` in the settings, or try again in a minute if the webhook \
+        is installed";
     Err(CommandError::new(Exit::ActionRequired, Reason::ClusterNotMarkedFormed, message))
 }

@@ -320,8 +320,8 @@ fn plugin_conditions(context: &SidecarContext, now: SystemTime) -> Vec<HealthCon
     }
     let conditions = clients.iter().map(|client| {
         let message = format!(
-            "the clients with the properties {}* keep the stores of certificate {} that Kafka was started with; Kafka \
-             must be restarted before they expire, and in each stage of a CA rotation",
+            "the clients with the properties {}* keep using the stores of certificate {} that Kafka loaded at startup; \
+             Kafka must be restarted before they expire, and in each stage of a CA rotation",
             client.prefix, client.certificate
         );
         let mut condition = HealthCondition::without_deadline(Reason::PluginClientNotReloadable, &message, now);

@@ -26,7 +26,7 @@ const EVENT_QUEUE_LENGTH: usize = 2 * MAX_EVENTS;
 pub(crate) async fn run(context: Rc<SidecarContext>, snapshots: watch::Receiver<Arc<Snapshot>>) {
     if context.inputs.as_ref().is_some_and(|inputs| inputs.cluster.agent.events) {
         let log = |reason: Reason, cause: &str| {
-            tracing::info!(reason = reason.name(), "cannot create Events of this pod: {cause}")
+            tracing::info!(reason = reason.name(), "cannot create Events for this pod: {cause}")
         };
         match (ApiClient::in_cluster(), std::env::var("POD_UID")) {
             (Ok(api), Ok(uid)) => publish_events(api, &context.pod, &uid, snapshots).await,

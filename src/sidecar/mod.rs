@@ -55,10 +55,10 @@ use crate::{agent_api, program};
 #[command(after_help = "Examples:
   kraftlet sidecar                                   after kraftlet init
   kraftlet sidecar --attach /opt/kafka/config/server.properties
-                                                     beside any other Kafka: its files are only read
+                                                     attach to any other Kafka; its files are only read
   kraftlet status; kraftlet renew --wait             show the status; renew now
 
-SIGTERM ends it. Kafka keeps running with the installed files.")]
+The sidecar exits on SIGTERM. Kafka keeps running with the installed files.")]
 pub struct SidecarArgs {
     #[command(flatten)]
     inputs: InputArgs,
@@ -175,7 +175,7 @@ async fn run_loops(
         .publisher
         .publish_info(Reason::AgentStarted, &format!("kraftlet sidecar of {} (node {node_id})", context.pod));
     let loop_ended =
-        CommandError::new(Exit::Retryable, Reason::LoopEnded, "one of the agent's loops has ended unexpectedly");
+        CommandError::new(Exit::Retryable, Reason::LoopEnded, "one of the agent's loops has exited unexpectedly");
     tokio::select! {
         () = signal => {}
         _ = loops.join_next() => return Err(loop_ended),

@@ -170,8 +170,8 @@ impl PublishedSettings {
 
 /// The condition has no deadline: an unhealthy node would delay the restart that ends it.
 fn publish_missing_properties(context: &SidecarContext, is_missing: bool) {
-    let message =
-        "the run folder has no server.properties, so Kafka cannot start; only `init` of a new pod fills that folder";
+    let message = "the run folder has no server.properties, so Kafka cannot start; only `init` writes that folder, \
+        when a new pod starts";
     let condition = HealthCondition::without_deadline(Reason::PropertiesMissing, message, SystemTime::now());
     context.publisher.set_conditions("run folder", is_missing.then_some(condition));
 }
@@ -319,7 +319,10 @@ fn check_identity(started_with: &NodeInputs, present: &Cluster) -> Result<(), St
     if node_id == node.node_id && found == cluster_id {
         return Ok(());
     }
-    Err(format!("they are for node {node_id} of cluster {found}; want node {} of cluster {cluster_id}", node.node_id))
+    Err(format!(
+        "they are for node {node_id} of cluster {found}, expected node {} of cluster {cluster_id}",
+        node.node_id
+    ))
 }
 
 /// Checks that the quorum is dynamic if the settings have that type. Otherwise an empty disk could vote.
@@ -334,11 +337,11 @@ fn publish(context: &SidecarContext, comparison: Result<ChangedKeys, String>) {
     let (changed_keys, refusal) = comparison.map_or_else(|message| (None, Some(message)), |keys| (keys, None));
     if let Some(keys) = changed_keys.as_ref().filter(|keys| !keys.is_empty()) {
         let keys: Vec<&str> = keys.iter().map(BoundedText::as_str).collect();
-        let message = format!("a restart of Kafka applies changes to {}", keys.join(", "));
+        let message = format!("Kafka must be restarted to apply changes to {}", keys.join(", "));
         context.publisher.publish_info(Reason::RestartPending, &message);
     }
     let now = SystemTime::now();
-    let message = refusal.map(|cause| format!("this pod cannot start again with its present settings: {cause}"));
+    let message = refusal.map(|cause| format!("this pod cannot start again with its current settings: {cause}"));
     let condition = message.map(|message| HealthCondition::new(Reason::SettingsRefused, &message, now, now));
     context.publisher.set_conditions("settings", condition);
     context.publisher.update(|snapshot| snapshot.set_changed_keys(changed_keys));

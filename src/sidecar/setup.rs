@@ -90,7 +90,7 @@ impl SidecarSetup {
         let mut setup = Self::attached_now(path, args);
         if let Err(error) = &setup {
             let seconds = ATTACH_TIMEOUT.as_secs();
-            tracing::info!(reason = error.reason().name(), "{}; trying again for {seconds} s", error.message());
+            tracing::info!(reason = error.reason().name(), "{}; retrying for up to {seconds} s", error.message());
         }
         let deadline = Instant::now() + ATTACH_TIMEOUT;
         while setup.is_err() && Instant::now() < deadline {

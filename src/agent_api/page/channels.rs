@@ -43,7 +43,7 @@ pub(crate) fn channels(page: &mut Html, snapshot: &Snapshot, now: SystemTime) {
     for channel in snapshot.channels.iter().take(MAX_CHANNELS) {
         page.raw("<tr><th scope=row>").text(&channel.name).raw("<small>").mark(status_label(channel.status));
         if let Some(leaf) = channel.leaf {
-            page.raw(" <span class=keep>leaf <code>").text(leaf.fingerprint.short()).raw("</code></span>");
+            page.raw(" <span class=keep>certificate <code>").text(leaf.fingerprint.short()).raw("</code></span>");
         }
         if let Some(by) = channel.restart_needed_by {
             let is_due = by <= now;
@@ -68,7 +68,7 @@ pub(crate) fn certificates(page: &mut Html, snapshot: &Snapshot, now: SystemTime
         if let Some(leaf) = &certificate.installed {
             page.raw("<dt>Installed</dt><dd>");
             LeafLifetime::new(leaf.not_after, Some(certificate), now).render(page);
-            page.raw("</dd><dt>Leaf</dt><dd><code>").text(leaf.fingerprint.short()).raw("</code> ");
+            page.raw("</dd><dt>Certificate</dt><dd><code>").text(leaf.fingerprint.short()).raw("</code> ");
             page.text(&leaf.subject).small(format_args!("from {}", leaf.issuer)).raw("</dd>");
         }
         page.raw("<dt>Next renewal</dt><dd>").optional(certificate.next_renewal_at, "not scheduled", |page, at| {
@@ -98,7 +98,7 @@ fn trust(page: &mut Html, certificate: &CertificateSnapshot, now: SystemTime) {
     let (count, label) = (trust.anchors.len(), if trust.anchors.len() == 1 { "CA" } else { "CAs" });
     page.text(format_args!("{count} {label}, {} ", trust.stage)).raw("<small>").duration_since(trust.since, now);
     for (index, name) in trust.waits_for.iter().take(MAX_CERTIFICATES).enumerate() {
-        page.raw(if index == 0 { "; waits for " } else { ", " }).text(name);
+        page.raw(if index == 0 { "; waiting for " } else { ", " }).text(name);
     }
     page.raw("</small>");
 }

@@ -68,7 +68,7 @@ fn table_start(page: &mut Html, title: &'static str, left: &'static str, right: 
 fn table_end(page: &mut Html, left_out: usize) {
     page.raw("</tbody></table>");
     if left_out > 0 {
-        page.raw("<p class=note>and ").number(left_out).raw(" more: kubectl kraftlet clients shows all</p>");
+        page.raw("<p class=note>and ").number(left_out).raw(" more: run kubectl kraftlet clients to see all</p>");
     }
     page.raw("</section>");
 }

@@ -168,10 +168,10 @@ mod tests {
         let (_, label) = health_label(full_snapshot().health(at(60)));
         assert!(page.contains(&format!("\">{label}</p>")), "{page}");
         assert!(render_cluster_page(&BoundedText::new("events"), &[], &none, None, at(60)).contains("no nodes"));
-        let missing = Ok(vec![BoundedText::new("StatefulSet <b> has 2 pods; want 3")]);
+        let missing = Ok(vec![BoundedText::new("StatefulSet <b> has 2 pods, expected 3")]);
         let page = render_cluster_page(&BoundedText::new("events"), &all[..1], &missing, None, at(60));
         assert!(page.contains("<p class=\"verdict bad\">pods are missing</p>"), "{page}");
-        assert!(page.contains("StatefulSet &lt;b&gt; has 2 pods; want 3"), "{page}");
+        assert!(page.contains("StatefulSet &lt;b&gt; has 2 pods, expected 3"), "{page}");
         // A missing permission to read the StatefulSets does not affect the health.
         let page = render_cluster_page(
             &BoundedText::new("events"),

@@ -117,7 +117,7 @@ impl Html {
     /// Adds the number of entries that are not shown, if there are any.
     pub(crate) fn more(&mut self, left_out: usize) -> &mut Self {
         if left_out > 0 {
-            self.raw("<p class=note>and ").text(left_out).raw(" more: kraftlet status shows all</p>");
+            self.raw("<p class=note>and ").text(left_out).raw(" more: run kraftlet status to see all</p>");
         }
         self
     }

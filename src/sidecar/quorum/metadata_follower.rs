@@ -72,7 +72,7 @@ impl MetadataFollower {
             let cause = BoundedText::new(error_chain(&error));
             tracing::info!(
                 reason = Reason::MetadataLogNotFollowed.name(),
-                "the agent reads all topics of this broker again and again for {} s: {cause}",
+                "the agent falls back to polling all topics of this broker for {} s: {cause}",
                 length.as_secs()
             );
             return FollowOutcome::Unavailable;

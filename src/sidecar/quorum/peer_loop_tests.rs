@@ -70,7 +70,7 @@ async fn idle_node_is_shown_as_safe_and_checks_no_progress() {
 async fn caller_waits_until_a_stalled_replica_is_found() {
     with_cluster(async |cluster| {
         cluster.nodes[2].change(|node| node.is_stalled = true);
-        let want = "node 2 does not count: broker 2 does not copy a partition (orders-0) from broker 0";
+        let want = "node 2 does not count as available: broker 2 does not copy a partition (orders-0) from broker 0";
         assert_refused(cluster.call(VERDICT), want).await;
     })
     .await;

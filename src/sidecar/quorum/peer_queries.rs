@@ -165,7 +165,9 @@ fn agent_targets(
     for node in peers {
         match client.as_ref().map(|client| peer_agent(context, node, client.as_ref())) {
             Ok(Some(target)) => drop(targets.insert(node.node_id, target)),
-            Ok(None) => drop(causes.insert(node.node_id, "the settings give its agent no valid address".to_owned())),
+            Ok(None) => {
+                drop(causes.insert(node.node_id, "the settings contain no valid address for its agent".to_owned()))
+            }
             Err(error) => drop(causes.insert(node.node_id, error.message.clone())),
         }
     }
@@ -284,6 +286,6 @@ mod tests {
     #[test]
     fn peer_fails_if_its_name_leads_to_another_node() {
         let failure = link_after(r#"{"stop": null, "node": {"nodeId": 1}}"#).failure.unwrap();
-        assert_eq!(failure.message, "the name of node 2 leads to node 1");
+        assert_eq!(failure.message, "the name of node 2 resolves to node 1");
     }
 }

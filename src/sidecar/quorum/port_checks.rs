@@ -23,18 +23,23 @@ pub(crate) fn access_obstacles(context: &SidecarContext, endpoints: &ClusterEndp
     let config = context.controllers();
     let obstacle = |name: &ListenerName, protocol: SecurityProtocol, has_endpoint: bool| {
         if protocol.has_sasl() && config.login.is_none() {
-            Some(format!("listener {name} needs a SASL login, and the agent has none; want kraftlet.dev/login-secret"))
+            Some(format!(
+                "listener {name} requires SASL credentials, but the agent has none: set the annotation \
+                 kraftlet.dev/login-secret"
+            ))
         } else if has_endpoint {
             None
         } else {
-            Some(format!("listener {name} uses TLS, and the agent has no usable key, leaf and trust anchors for it"))
+            Some(format!(
+                "listener {name} uses TLS, but the agent has no usable key, certificate and trust anchors for it"
+            ))
         }
     };
     let controllers = match &context.channels.controller_listener {
         Some((name, protocol)) if !config.controller_addresses().is_empty() => {
             obstacle(name, *protocol, !endpoints.controllers.is_empty())
         }
-        _ => Some("the properties name no controller listener, or no address of a controller".to_owned()),
+        _ => Some("the properties specify no controller listener, or no controller address".to_owned()),
     };
     let listener = context.channels.listeners.iter().find(|listener| listener.purpose == ListenerPurpose::Brokers);
     let has_endpoint = endpoints.own_broker.is_some();

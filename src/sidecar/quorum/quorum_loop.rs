@@ -334,14 +334,14 @@ impl QuorumLoop {
                 publisher.publish_info(Reason::StopAnnounced, message);
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if self.handover.is_joint_stop => {
-                publisher.publish_info(Reason::StopAllowed, "this node shuts down together with all others");
+                publisher.publish_info(Reason::StopAllowed, "this node is shutting down together with all other nodes");
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) if blockers.is_empty() => {
                 publisher.publish_info(Reason::StopAllowed, "this node may shut down");
             }
             (ShutdownPhase::Waiting { .. }, ShutdownPhase::Released { .. }) => {
                 let reasons = blockers.iter().map(|one| one.message.as_str()).collect::<Vec<_>>().join("; ");
-                let message = format!("this node shuts down although the cluster may still need it: {reasons}");
+                let message = format!("this node is shutting down although the cluster may still need it: {reasons}");
                 publisher.publish_warning(Reason::StopForced, &message);
             }
             (ShutdownPhase::Released { .. }, ShutdownPhase::NotAnnounced) => {

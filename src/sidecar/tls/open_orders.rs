@@ -49,7 +49,7 @@ impl OpenOrders {
                 RenewalEvent::RemovalOrdered
             }
             OrderKind::ForgetOldTrust { .. } => {
-                let message = "kraftlet does not write this truststore: the node is attached";
+                let message = "kraftlet does not write this truststore: the agent runs in attach mode";
                 order.progress.report(OrderState::Failed, Reason::StoreNotManaged, message);
                 RenewalEvent::Tick
             }
@@ -105,7 +105,7 @@ impl OpenOrders {
             | RefreshOrderState::Fetched
             | RefreshOrderState::Planned => return,
             RefreshOrderState::Finished(Ok(())) => {
-                (OrderState::Done, Reason::TrustAnchorsCurrent, "Kafka trusts the present CAs of the source")
+                (OrderState::Done, Reason::TrustAnchorsCurrent, "Kafka trusts the current CAs of the source")
             }
             RefreshOrderState::Finished(Err(error)) => (OrderState::Failed, error.reason, error.message.as_str()),
         };
@@ -119,8 +119,8 @@ impl OpenOrders {
             installed.is_ok_and(|bundle| bundle.anchors().iter().any(|ca| self.old_cas.contains(&ca.fingerprint())))
         };
         let (order_state, reason, message) = if self.old_cas.is_empty() {
-            let message = "no CA was removed, because the source names all of them; if it has changed in the last \
-                           ten minutes, renew the certificate and try again";
+            let message = "no CA was removed, because the source still lists all of them; if the source has changed in \
+                the last ten minutes, renew the certificate and try again";
             (OrderState::Done, Reason::TrustAnchorsCurrent, message)
         } else if is_restored() {
             (
@@ -130,8 +130,10 @@ impl OpenOrders {
             )
         } else if state.has_verified_truststore() {
             let message = match executor.context.reload {
-                ReloadSetting::Engine => "the old CA is no longer trusted, and its connections are ended",
-                ReloadSetting::AdminApi => "the old CA is no longer trusted; its connections last until Kafka restarts",
+                ReloadSetting::Engine => "the old CA is no longer trusted, and connections that rely on it are closed",
+                ReloadSetting::AdminApi => {
+                    "the old CA is no longer trusted; connections that rely on it stay open until Kafka restarts"
+                }
             };
             (OrderState::Done, Reason::OldCaRemoved, message)
         } else if state.open_error().is_some_and(|error| error.reason == Reason::ListenerUnreachable) {
@@ -157,5 +159,5 @@ fn describe_wait(executor: &RenewalExecutor, state: &RenewalState) -> String {
         (None, Some(error)) => &format!("the next attempt: {}", error.message),
         _ => &executor.stores.profile().source,
     };
-    format!("certificate {} waits for {awaited}", executor.name())
+    format!("certificate {} is waiting for {awaited}", executor.name())
 }

@@ -136,11 +136,13 @@ fn renewal_phase(state: &RenewalState) -> RenewalPhase {
 pub(crate) fn reason_and_message(executor: &RenewalExecutor, ending: &RenewalResult) -> (Reason, String) {
     let unreloadable = executor.unreloadable_channels().join(", ");
     let subject = if unreloadable.is_empty() { "every channel" } else { "every listener" };
-    let renewed = format!("{subject} uses the new leaf");
+    let renewed = format!("{subject} uses the new certificate");
     match ending {
         RenewalResult::Renewed if unreloadable.is_empty() => (Reason::LeafRenewed, renewed),
-        RenewalResult::Renewed => (Reason::ListenersRenewed, format!("{renewed}; after a restart also {unreloadable}")),
-        RenewalResult::Verified => (Reason::LeafVerified, format!("{subject} uses the installed leaf")),
+        RenewalResult::Renewed => {
+            (Reason::ListenersRenewed, format!("{renewed}; a restart is needed for {unreloadable}"))
+        }
+        RenewalResult::Verified => (Reason::LeafVerified, format!("{subject} uses the installed certificate")),
         RenewalResult::Failed(error) | RenewalResult::Waiting(error) => (error.reason, error.message.clone()),
     }
 }

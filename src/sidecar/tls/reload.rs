@@ -117,7 +117,7 @@ impl RenewalExecutor {
         let ended_at = *self.context.former_leaves(&listener.name).get(leaf)?;
         let can_reload = listener.purpose.accepts_new_leaf(ended_at, SystemTime::now());
         let (name, leaf) = (&listener.name, leaf.short());
-        let message = format!("listener {name} presents the expired leaf {leaf}; only a restart of Kafka renews it");
+        let message = format!("listener {name} presents the expired certificate {leaf}: restart Kafka to renew it");
         let needs_restart = self.context.reload == ReloadSetting::AdminApi && !can_reload;
         needs_restart.then(|| RenewalError::new(Reason::RestartNeeded, message))
     }
@@ -195,7 +195,7 @@ fn outdated_engine(states: &[EngineState], prefixes: &[String], bundle: &Certifi
         Some(error) => {
             (Reason::EngineStoresRejected, format!("rejects the installed files and keeps its old ones: {error}"))
         }
-        None => (Reason::EngineStoresOutdated, format!("has not loaded leaf {leaf} yet")),
+        None => (Reason::EngineStoresOutdated, format!("has not loaded certificate {leaf} yet")),
     };
     Some(RenewalError::new(reason, format!("the engine of listener {listener} {found}")))
 }

@@ -477,7 +477,10 @@ mod tests {
             assert_eq!(stores.operation_names(), ["fetch", "install", "roll back", "fetch"]);
             assert_eq!(stores.installed.borrow().leaf().fingerprint(), before);
             let last_renewal = bench.snapshots.borrow().certificates[0].last_renewal.clone().unwrap();
-            assert_eq!(last_renewal.message.to_string(), "no client can connect; the previous leaf was restored");
+            assert_eq!(
+                last_renewal.message.to_string(),
+                "no client can connect; the previous certificate was restored"
+            );
         });
     }
 

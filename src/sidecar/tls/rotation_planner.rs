@@ -95,7 +95,7 @@ impl RotationPlanner {
                 step
             }
             Ok(None) if has_removal => {
-                Err(RenewalError::new(Reason::StoreMissing, "the installed CAs, or those of the source, are unknown"))
+                Err(RenewalError::new(Reason::StoreMissing, "the installed CAs or the source's CAs are unknown"))
             }
             Ok(None) => Ok(CaRotationStep::Settled),
             Err(error) => Err(error),
@@ -226,7 +226,7 @@ impl RenewalExecutor {
             let (pod, name, known) = (node.pod.to_string(), name.to_owned(), known.clone());
             async move {
                 let status = async {
-                    let target = target.ok_or("the settings give its agent no valid address")?;
+                    let target = target.ok_or("the settings contain no valid address for its agent")?;
                     agent_api::fetch_peer_certificates(&target, deadline).await.map_err(|error| error_chain(&error))
                 };
                 let probes = async {

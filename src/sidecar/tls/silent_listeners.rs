@@ -34,7 +34,8 @@ impl SilentListeners {
     pub(super) fn condition(&self, now: SystemTime) -> Option<HealthCondition> {
         let (listener, _) = self.0.iter().find(|(_, timeouts)| **timeouts >= MIN_TIMEOUTS)?;
         let message = format!(
-            "listener {listener} takes no new connections; look for clients that leak them or all connect at once, and check max.connections"
+            "listener {listener} is not accepting new connections: look for clients that leak connections or all \
+             connect at once, and check max.connections"
         );
         Some(HealthCondition::new(Reason::ListenerNotResponding, &message, now, now))
     }

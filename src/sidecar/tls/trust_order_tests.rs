@@ -201,7 +201,7 @@ fn each_order_ends_with_its_cause_whatever_the_source_does() {
 
                 let given_at = Instant::now();
                 if !matches!(response, FakeResponse::Refusal) {
-                    let wait = "certificate node waits for the signer";
+                    let wait = "certificate node is waiting for the signer";
                     node.wait_until(|snapshot| snapshot.orders.iter().any(|one| one.message.as_str() == wait)).await;
                 }
                 let Some(failure) = failure else { return node.check_end(1, OrderState::Done, done, loaded).await };
