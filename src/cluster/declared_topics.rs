@@ -58,6 +58,11 @@ const TOPICS_OF_KAFKA: [&str; 5] =
     ["__cluster_metadata", "__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state"];
 
 impl DeclaredTopics {
+    /// The entries without a defect.
+    pub fn valid(&self) -> impl Iterator<Item = &TopicSettings> {
+        self.entries.iter().filter(|entry| entry.defect.is_none()).map(|entry| &entry.settings)
+    }
+
     pub fn new(topics: Vec<TopicSettings>, version: KafkaVersion) -> Self {
         // Kafka takes two names for the same if they differ only in these characters (`Topic.hasCollision`).
         let unified = |topic: &TopicSettings| topic.name.replace('.', "_");

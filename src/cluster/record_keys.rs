@@ -27,7 +27,7 @@ const OTHER_DEFAULTS: [(&str, &str); 8] = [
     (UNCLEAN_ELECTION, "false"),
 ];
 
-const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+pub(super) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// `Long.MAX_VALUE`.
 const NO_LIMIT: &str = "9223372036854775807";

@@ -7,6 +7,7 @@ use crate::cluster::declared_topics::{MAX_PARTITIONS, TopicSettings};
 use crate::cluster::derived_properties::replication_lines;
 use crate::cluster::model::Cluster;
 use crate::cluster::pool::ProcessRoles;
+use crate::cluster::record_keys::UNCLEAN_ELECTION;
 use crate::cluster::retention::REMOTE_STORAGE;
 use crate::cluster::server_properties::ServerProperties;
 use crate::kafka;
@@ -19,7 +20,6 @@ pub(super) struct TopicDefaults<'a> {
     of_controllers: ServerProperties,
 }
 
-const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 const TIERED_STORAGE: &str = "remote.log.storage.system.enable";
 
 impl<'a> TopicDefaults<'a> {

@@ -164,8 +164,7 @@ async fn unprotected_topics<'a>(
     stored: &Retention,
     change: &HeldChange,
 ) -> Result<Vec<&'a str>, ConnectionError> {
-    let mut entries =
-        Vec::from_iter(topics.entries.iter().filter(|entry| entry.defect.is_none()).map(|one| &one.settings));
+    let mut entries = Vec::from_iter(topics.valid());
     entries.retain(|entry| TOPIC_RETENTION_KEYS.iter().any(|key| entry.config.contains_key(*key)));
 
     own.deadline = Instant::now() + REQUEST_TIMEOUT;

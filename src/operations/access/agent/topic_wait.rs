@@ -35,8 +35,7 @@ async fn withhold<'a>(
     new_acls: &mut Vec<Acl<'a>>,
 ) -> Vec<Acl<'a>> {
     let Some(topics) = context.state.topics.borrow().clone() else { return Vec::new() };
-    let valid = topics.entries.iter().filter(|entry| entry.defect.is_none());
-    let mut missing = BTreeSet::from_iter(valid.map(|entry| entry.settings.name.as_str()));
+    let mut missing = BTreeSet::from_iter(topics.valid().map(|entry| entry.name.as_str()));
     if !new_acls.iter().any(|acl| may_create(*acl, &missing)) {
         return Vec::new();
     }

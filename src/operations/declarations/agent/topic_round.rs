@@ -40,8 +40,7 @@ impl<'a> TopicRound<'a> {
         connection: &mut KafkaConnection,
         topics: &'a DeclaredTopics,
     ) -> Result<Self, ConnectionError> {
-        let valid = topics.entries.iter().filter(|entry| entry.defect.is_none()).map(|entry| &entry.settings);
-        let (existing, missing) = observe(connection, &Vec::from_iter(valid)).await?;
+        let (existing, missing) = observe(connection, &Vec::from_iter(topics.valid())).await?;
         Ok(Self { topics, existing, missing })
     }
 

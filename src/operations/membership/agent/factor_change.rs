@@ -151,8 +151,8 @@ async fn declared_factor(context: &SidecarContext, topic: &str) -> Result<usize,
         return Err(FactorError::Failed("the brokers do not all have the same settings yet".to_owned()));
     }
 
-    let entry = topics.entries.iter().find(|entry| entry.settings.name == topic && entry.defect.is_none());
-    let factor = entry.and_then(|entry| usize::try_from(entry.settings.replication_factor?).ok());
+    let entry = topics.valid().find(|entry| entry.name == topic);
+    let factor = entry.and_then(|entry| usize::try_from(entry.replication_factor?).ok());
     factor.ok_or_else(|| FactorError::Refused("the settings declare no replicationFactor for it".to_owned()))
 }
 
