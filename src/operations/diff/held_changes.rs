@@ -75,7 +75,7 @@ fn needing_approval(versions: Versions<'_>) -> Vec<Described> {
     let mut changes = Vec::from_iter(pools.filter_map(|pool| pool_change(versions, pool)).map(cut));
 
     for (change, problem) in cluster::held_topic_changes(versions.update()) {
-        let description = problem.message.rsplit(": ").next().unwrap_or_default().to_owned();
+        let description = problem.message.splitn(3, ": ").last().unwrap_or_default().to_owned();
         changes.push((change, description, problem.reason == Reason::RetentionDropped));
     }
     for (kind, pattern) in cluster::opened_resources(versions.update()) {

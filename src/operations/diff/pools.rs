@@ -49,7 +49,7 @@ pub(super) fn changed_properties(Versions { before, after, .. }: Versions<'_>) -
 pub(super) fn changed_settings(Versions { before, after, .. }: Versions<'_>) -> Vec<(ValueDiff, ChangeKind)> {
     let trees = [before, after].map(|version| settings_value(&version.config_map).unwrap_or_default());
     let keys = CHANGE_RULES.iter().flat_map(|rule| rule.keys.iter().map(|key| (*key, rule.kind)));
-    let keys = keys.filter(|(key, _)| !LISTED_SETTINGS.iter().any(|listed| key.starts_with(listed)));
+    let keys = keys.filter(|(key, _)| !LISTED_SETTINGS.contains(&key.split(['.', '[']).next().unwrap_or(key)));
     let diff = |(key, kind): (&str, ChangeKind)| {
         let [from, to] = trees.each_ref().map(|tree| {
             let texts = cluster::values_at(tree, key)
