@@ -43,7 +43,7 @@ cert-manager renews. The two configurations are then in a ConfigMap with the sam
 
 Required permissions: list pods; get configmaps; with the signer, create and get certificatesigningrequests, patch \
 certificatesigningrequests/approval, approve signers clients.kraftlet.dev/<namespace>.<cluster>.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlClientArgs {
     /// The name of the client; with the name shop, its principal is User:CN=shop
     #[arg(value_parser = parse_client_name)]

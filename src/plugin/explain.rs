@@ -28,7 +28,7 @@ To see the plan for the log directories, run the command in the pod:
   kubectl exec events-0 --namespace prod --container kraftlet -- kraftlet explain
 
 Required permissions: list pods; get configmaps; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong settings or usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong settings or usage.")]
 pub(crate) struct KubectlExplainArgs {
     /// The pod, as NAME or pod/NAME
     #[arg(value_name = "POD", value_parser = ObjectName::parse_pod)]

@@ -25,7 +25,7 @@ CA that a node still needs is kept. The command warns about clients whose certif
 and then continues, so run it with --dry-run first.
 Required permissions: list pods; get and create pods/portforward. For the warnings: get configmaps, and the same \
 permissions in the namespaces of clients.allow.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlForgetOldTrustArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,

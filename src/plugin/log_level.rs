@@ -17,7 +17,7 @@ use crate::session::{ClusterArgs, CommandAccess, OrdersPortArgs, PodSelectionArg
 
 If you name no pod, the level is set on all agents of the cluster. It applies until the agent restarts.
 Required permissions: list pods; get and create pods/portforward.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlLogLevelArgs {
     /// The lowest level of messages to log
     #[arg(value_enum)]

@@ -26,7 +26,7 @@ One pod renews first. When its certificate is verified, all other pods renew at 
 other pods are skipped.
 Required permissions: list pods; get and create pods/portforward; if --pod names an application's pod, get that pod \
 and its log, and forward its port.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 #[command(group = ArgGroup::new("pods").required(true).args(["names", "selector", "all", "pod"]))]
 pub(crate) struct KubectlRenewArgs {
     #[command(flatten)]

@@ -54,7 +54,7 @@ Ctrl-C, the command prints how to continue. A changed ConfigMap reaches the pods
 Required permissions: list pods; get and create pods/portforward; create pods/eviction; for --only-pending also get \
 statefulsets and configmaps. If you may also get statefulsets, configmaps and secrets, and create pods (for a dry \
 run), the command checks more of what the new pod needs.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
 pub(crate) struct KubectlRestartArgs {
     #[command(flatten)]
     selection: PodSelectionArgs,

@@ -23,7 +23,7 @@ pub(crate) enum KubectlSignerCommand {
   kubectl kraftlet signer policy --namespace prod --cluster events
 
 Required permissions: list pods; get configmaps.
-Exit codes: 0 done; 1 may succeed if tried again; 2 you must change something; 64 wrong usage.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong usage.")]
     Policy {
         /// Output format
         #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]

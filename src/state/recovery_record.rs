@@ -104,12 +104,12 @@ impl RecoveryRecord {
 
     fn decode_any(bytes: &[u8]) -> Result<Self, ReportedError> {
         let invalid = |error: serde_json::Error| {
-            ReportedError::new(Reason::RecoveryRecordInvalid, "the recovery marker is not valid").with_source(&error)
+            ReportedError::new(Reason::RecoveryRecordInvalid, "the recovery record is not valid").with_source(&error)
         };
         let FormatVersion { format_version } = serde_json::from_slice(bytes).map_err(invalid)?;
         if format_version != FORMAT_VERSION {
             let message = format!(
-                "the recovery marker has format version {format_version}, expected {FORMAT_VERSION}: use a newer \
+                "the recovery record has format version {format_version}, expected {FORMAT_VERSION}: use a newer \
                  kraftlet release"
             );
             return Err(ReportedError::new(Reason::RecoveryRecordInvalid, message));

@@ -43,7 +43,7 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// [Recover the quorum](../how-to/lost-quorum.md).
     RecoveryNeeded,
 
-    /// The recovery marker in `kraftlet-state`, next to the settings or on the disk cannot be read, or has a newer
+    /// The recovery record in `kraftlet-state`, next to the settings or on the disk cannot be read, or has a newer
     /// format. The node cannot determine whether its metadata log is outdated.
     ///
     /// Restore the key in the ConfigMap, or use the kraftlet release that wrote it.
