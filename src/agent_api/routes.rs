@@ -94,10 +94,12 @@ pub const ORDER_HEADER_VALUE: &str = "order";
 
 /// RFC 7240.
 pub(crate) const PREFER_HEADER: &str = "prefer";
+/// The status then has only the keys that another agent needs before a stop, or to notice a new CA.
 pub(crate) const PREFER_MINIMAL: &str = "return=minimal";
 
 pub const PRESTOP_PATH: &str = "/v1/prestop";
 pub(crate) const RECOVERY_PATH: &str = "/v1/recovery";
+/// How much of the metadata log each running node has on its disk. Without a leader, `nodes` is empty.
 pub(crate) const LOG_ENDS_PATH: &str = "/v1/log-ends";
 pub(crate) const ORDERS_PATH: &str = "/v1/orders/";
 

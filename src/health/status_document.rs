@@ -2,6 +2,7 @@
 //!
 //! A document from a peer has a bounded size. The peer may be newer, so unknown keys are ignored, and an unknown value
 //! of an enum is read as one that permits nothing. An invalid fingerprint or date is an error, never a default.
+//! To see an announced stop in an unreadable status, agents read only `.stop.announcedAt` and `.stop.releasedAt`.
 
 use std::time::SystemTime;
 

@@ -149,6 +149,7 @@ pub(crate) fn revision_key(owner: &CaOwner) -> Option<String> {
     }
 }
 
+/// The key for the namespace of the CA's Secret, so that a CA is copied from a former namespace only once.
 fn namespace_key(owner: &CaOwner) -> String {
     match owner {
         CaOwner::Cluster { cluster, .. } => format!("{cluster}.ca-namespace"),

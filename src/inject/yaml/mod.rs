@@ -1,4 +1,5 @@
 //! Edits manifests as text, so that everything that is not changed stays identical to the byte.
+//! CRLF is kept, and a single CR becomes LF. Text after `...` is ignored up to the next `---`, with a warning.
 //!
 //! The parser provides the position of each value, and the new text is inserted there. Only if that fails, a document
 //! is written as a whole. The libraries that also keep comments do not pass the cases of `edit.rs` and

@@ -107,6 +107,7 @@ const MAX_LEASE_CONFLICTS: usize = 8;
 /// An idle agent observes the partitions every 15 s.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
+/// On a StatefulSet: when the webhook last made the controller retry a refused rolling update.
 const RETRY_ANNOTATION: &str = "kraftlet.dev/update-retried-at";
 
 impl DisruptionChecks {

@@ -62,6 +62,7 @@ pub(super) const INPUT: &str = "kraftlet.dev/ca-input";
 pub(super) const INPUT_REFUSED: &str = "kraftlet.dev/input-refused";
 const ISSUER_ONLY: &str = "kraftlet.dev/issuer-only";
 const KEY_KEPT: &str = "kraftlet.dev/key-kept";
+/// The host names of the certificate with which the signer tests a user's CA.
 const NODE_NAMES: &str = "kraftlet.dev/node-names";
 const RETIRED: &str = "retired-cas";
 const SET_ASIDE_AT: &str = "kraftlet.dev/set-aside-at";
