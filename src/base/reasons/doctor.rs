@@ -103,7 +103,8 @@ macro_rules! doctor { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Kafka exited because it cannot use a log directory.
     ///
-    /// Run `kraftlet doctor`, which checks the free space, the inodes and the contents. Do not delete Kafka's files.
+    /// The finding quotes Kafka's error. Expand a full disk. For `AccessDeniedException`, set `fsGroupChangePolicy: Always`
+    /// in the pod's `securityContext` for one start. Do not delete Kafka's files.
     KafkaDiskFailed,
 
     /// Kafka has failed or was killed. The message shows the last error in Kafka's log, if there is one.

@@ -67,7 +67,8 @@ macro_rules! quorum { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// The quorum lists this controller with the directory id of its previous disk, so the controller cannot vote.
     ///
-    /// Wait until the agents have replaced the old voter. If the problem persists, see [If the cluster does not
+    /// If the message says that the voter is caught up, restart the pod. Otherwise wait until the agents have replaced
+    /// the old voter. If the problem persists, see [If the cluster does not
     /// change](scaling.md#if-the-cluster-does-not-change).
     ControllerDirectoryIdMismatch,
 

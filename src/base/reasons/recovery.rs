@@ -40,7 +40,8 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
 
     /// Most controllers have lost their metadata log, or a dynamic quorum was restored in another namespace.
     ///
-    /// [Recover the quorum](../how-to/lost-quorum.md).
+    /// First check that the volumes are mounted, and restart the pods. If the disks are lost, [recover the
+    /// quorum](../how-to/lost-quorum.md).
     RecoveryNeeded,
 
     /// The recovery record in `kraftlet-state`, next to the settings or on the disk cannot be read, or has a newer
