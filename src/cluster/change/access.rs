@@ -124,7 +124,9 @@ fn resources_with_acls(cluster: &Cluster, counts: fn(&RightEntry) -> bool) -> BT
             RightKind::TransactionalId => &["transactionalId"],
             RightKind::Observe => &["topic", "group", "cluster"],
         };
-        resources.extend(kinds.iter().map(|kind| (*kind, right.pattern.as_str())));
+        // An approval must name the cluster as its ACL does.
+        let name = |kind| if kind == "cluster" { "kafka-cluster" } else { right.pattern.as_str() };
+        resources.extend(kinds.iter().map(|kind| (*kind, name(*kind))));
     }
     resources
 }
