@@ -52,7 +52,8 @@ async fn respond(
     state: QuorumState,
     settings_file: &Path,
 ) -> Result<RecoveryResponse, ReportedError> {
-    let attached = || ReportedError::new(Reason::RecoveryUnsupported, "an attached node has no kraftlet init");
+    let attached =
+        || ReportedError::new(Reason::RecoveryUnsupported, "a node in attach mode does not run kraftlet init");
     let inputs = context.inputs.as_ref().ok_or_else(attached)?;
     let node = RecoveryParticipant::new(inputs).map_err(|error| ReportedError::new(Reason::TemplateInvalid, error))?;
     let mut endpoints = ClusterEndpoints::default();
@@ -68,7 +69,8 @@ async fn respond(
         }
         RecoveryRequest::ReadSeed { file, start, length } => {
             if !may_serve_seed(state, settings_file, &inputs.cluster_id)? {
-                let message = "the metadata log has credentials, and is not served while the quorum may have a leader";
+                let message =
+                    "the metadata log contains credentials, so it is not served while the quorum may have a leader";
                 return Err(ReportedError::retryable(Reason::RecoveryLeaderExists, message));
             }
             node.read_seed(file, start, length).await
@@ -106,7 +108,7 @@ async fn respond(
         | RecoveryRequest::BeginSeed
         | RecoveryRequest::WriteSeed { .. }
         | RecoveryRequest::InstallSeed => {
-            Err(ReportedError::retryable(Reason::OrderInvalid, "this node does not wait in kraftlet init"))
+            Err(ReportedError::retryable(Reason::OrderInvalid, "this node is not waiting in kraftlet init"))
         }
     }
 }
@@ -137,8 +139,12 @@ async fn find_leader(endpoints: &ClusterEndpoints) -> Option<QuorumLeader> {
 }
 
 async fn connect_to_broker(endpoints: &ClusterEndpoints) -> Result<KafkaConnection, ReportedError> {
-    let missing =
-        || ReportedError::retryable(Reason::StoreMissing, "this node has no broker, or no certificate for it");
+    let missing = || {
+        ReportedError::retryable(
+            Reason::StoreMissing,
+            "this node is not a broker, or has no certificate to connect to its broker",
+        )
+    };
     let endpoint = endpoints.own_broker.as_ref().ok_or_else(missing)?;
     KafkaConnection::open(endpoint, Instant::now() + BROKER_TIMEOUT).await.map_err(broker_error)
 }
@@ -190,7 +196,7 @@ async fn elect(endpoints: &ClusterEndpoints, elections: &[LeaderElection]) -> Re
     broker.close().await;
     if !restored.is_empty() {
         // A request that has failed may have left the first connection unusable.
-        let not_restored = |error: ReportedError| error.context("the order of the replicas is not restored");
+        let not_restored = |error: ReportedError| error.context("cannot restore the order of the replicas");
         let mut broker = connect_to_broker(endpoints).await.map_err(not_restored)?;
         broker.reassign_partitions(&restored, ReplicaCount::Same).await.map_err(broker_error).map_err(not_restored)?;
         broker.close().await;
@@ -221,7 +227,7 @@ fn plan_orders(
 }
 
 fn broker_error(error: ConnectionError) -> ReportedError {
-    ReportedError::retryable(error.reason(), "the request to the broker has failed").with_source(&error)
+    ReportedError::retryable(error.reason(), "the request to the broker failed").with_source(&error)
 }
 
 #[cfg(test)]

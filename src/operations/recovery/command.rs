@@ -23,26 +23,26 @@ use crate::session::{ClusterArgs, ClusterSession, CommandAccess, CommandProgress
   kubectl kraftlet recover-quorum --namespace prod --confirm
   kubectl kraftlet recover-quorum --namespace prod --confirm --without events-2
 
-For a quorum whose majority has lost its disks. The longest remaining metadata log, of a controller or a broker, \
-becomes the log of new voters. Other logs are moved aside, and none is deleted. The command refuses while a leader \
-exists or a majority could still start. After an interruption, run it again. Of two commands at once, the later one \
-continues.
+Use this command if a majority of the voters have lost their disks. The longest remaining metadata log, from a \
+controller or a broker, becomes the log of the new voters. Other logs are moved aside, and no log is deleted. The \
+command refuses to run while the quorum has a leader or a majority could still start. If the command is interrupted, \
+run it again. If it runs twice at the same time, the later run takes over.
 
-If the quorum has a leader, and a broker waits with an empty or outdated disk or is named with --without, the command \
-only elects the most complete running replica for each of that broker's partitions that has no leader.
+If the quorum has a leader, and a broker is waiting with an empty or outdated disk or is named with --without, the \
+command only elects the most complete running replica for each of that broker's partitions that has no leader.
 
 Required permissions: list pods; get and create pods/portforward; get pods/log, configmaps and statefulsets; with \
 --confirm also create and patch configmaps, and delete pods.
-Exit codes: 0 planned, or recovered and healthy; 1 may succeed if tried again, or not healthy yet; 2 a person must \
-change something; 64 wrong usage.")]
+Exit codes: 0 planned, or recovered and healthy; 1 may succeed if tried again, or not healthy yet; 2 manual action \
+is required; 64 wrong usage.")]
 pub(crate) struct KubectlRecoverQuorumArgs {
     /// Execute the plan
     #[arg(long)]
     confirm: bool,
-    /// Give up a pod that cannot be reached or whose disk is damaged; may be repeated. Its Kafka must not keep running
+    /// Give up a pod that is unreachable or has a damaged disk; may be repeated. Kafka must not keep running in it
     #[arg(long, value_name = "POD", value_parser = ObjectName::parse_pod)]
     without: Vec<String>,
-    /// Confirm that a copy from another namespace cannot connect to its original
+    /// Confirm that a cluster copied from another namespace cannot connect to the original cluster
     #[arg(long)]
     isolated: bool,
     /// How long to wait for each step
@@ -79,7 +79,8 @@ pub(crate) fn run(
 
 /// A command whose recovery another one has taken over must not be repeated.
 fn advise_to_continue(error: CommandError) -> CommandError {
-    let advice = "the same command continues this recovery; --without POD gives up a node that does not come back";
+    let advice = "run the same command again to continue this recovery; add --without POD to give up a node that does \
+                  not come back";
     if error.reason() == Reason::RecoveryUnfinished { error } else { error.with_notes(vec![advice.to_owned()]) }
 }
 
@@ -92,8 +93,8 @@ async fn without_network_proxy(session: ClusterSession) -> Result<ClusterSession
     if direct.fetch_statuses(&direct.pods).await.iter().any(|(_, status)| status.is_ok()) {
         return Ok(direct);
     }
-    let message = "behind a proxy, kubectl cannot reach pods that wait in their init container; run this command on a \
-                   machine that reaches the API server, without proxy-url and HTTPS_PROXY";
+    let message = "behind a proxy, kubectl cannot reach pods that are waiting in their init container; run this \
+                   command on a machine that can reach the API server without proxy-url and HTTPS_PROXY";
     Err(CommandError::new(Exit::ActionRequired, Reason::RecoveryUnsupported, message))
 }
 
@@ -121,12 +122,12 @@ async fn plan(
     }
     match steps::assess(&record, &nodes, settings)? {
         RecoveryAssessment::Unfinished => {
-            progress.print("A recovery has begun and is not complete.");
+            progress.print("A recovery has started but is not complete.");
             // Its voters may have been lost too. Then this refusal says what a person has to do.
             if record.preparing.is_none()
                 && let Err(refusal) = plan::plan_recovery(&record, &nodes, settings)
             {
-                progress.print(&format!("It is not replaced by a new one: {refusal} [{}]", refusal.reason()));
+                progress.print(&format!("A new recovery cannot replace it: {refusal} [{}]", refusal.reason()));
             }
             if args.confirm {
                 driver::take_over(pods, &record).await?;

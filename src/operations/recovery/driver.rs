@@ -117,7 +117,7 @@ async fn try_advance(
                 for node_id in &waiting {
                     cluster.ask(*node_id, RecoveryRequest::Record(record.encode())).await?;
                 }
-                let cause = format!("the new record was sent to {}", names_of(&nodes, &waiting));
+                let cause = format!("the new recovery record was sent to {}", names_of(&nodes, &waiting));
                 return Ok(RecoveryProgress::Waiting(cause));
             }
             RecoveryStep::Restart(restarted) => restart(cluster, &nodes, &restarted).await?,
@@ -132,7 +132,9 @@ async fn try_advance(
             }
             RecoveryStep::Cancel(record, refusal) => {
                 cluster.store_record(&record).await?;
-                return Err(refusal.context("the recovery is cancelled, and waiting nodes start within two minutes"));
+                return Err(
+                    refusal.context("the recovery is cancelled, and the waiting nodes will start within two minutes")
+                );
             }
         };
     };
@@ -234,7 +236,9 @@ async fn elect_leaders(
                 // If this broker runs after all, it is not fenced, and the elections wait for that.
                 Err(_) if is_given_up => {}
                 Err(error) => {
-                    return Err(error.context(format!("the broker in {} does not serve yet{advice}", node.pod)));
+                    return Err(
+                        error.context(format!("the broker in {} is not serving requests yet{advice}", node.pod))
+                    );
                 }
             }
         } else if is_empty_broker(record, node) {
@@ -296,8 +300,8 @@ fn check_stranded(
             None => continue,
         };
         let message = format!(
-            "the quorum has a leader, but the broker in {} has no data, and no running broker has {partition}; start \
-             a broker that has it, or to accept the loss of its records, {}",
+            "the quorum has a leader, but the broker in {} has no data, and no running broker has {partition}; start a \
+             broker that has the partition, or, to accept the loss of its records, {}",
             node.pod,
             AcceptedLoss::instruction(&node.pod, settings.read_at)
         );
@@ -307,5 +311,8 @@ fn check_stranded(
 }
 
 fn unexpected_response(node_id: NodeId) -> ReportedError {
-    ReportedError::new(Reason::AgentResponseInvalid, format!("node {node_id} has responded to another request"))
+    ReportedError::new(
+        Reason::AgentResponseInvalid,
+        format!("node {node_id} sent a response that does not match the request"),
+    )
 }

@@ -70,7 +70,7 @@ impl NodeRecovery {
             let (path, reason) = (path.display(), Reason::RecoveryCopyMovedAside);
             print_note(
                 Severity::Note
-                    .label(format_args!("the metadata log from before the recovery is now {path} [{reason}]")),
+                    .label(format_args!("the metadata log from before the recovery was moved to {path} [{reason}]")),
             );
         }
         self.check_voters_are_here()?;
@@ -80,7 +80,7 @@ impl NodeRecovery {
         if self.start == NodeStart::ControllerOnly {
             print_note(
                 Severity::Note
-                    .label("only the controller starts, until the partitions of this broker have other leaders"),
+                    .label("starting only the controller; the broker starts once its partitions have other leaders"),
             );
             node_start::controller_only_properties(&inputs.cluster, &mut inputs.server_properties.lines);
         }
@@ -171,7 +171,7 @@ impl NodeRecovery {
         })?;
         let reason = Reason::RecoveryUnfinished;
         print_note(
-            Severity::Note.label(format_args!("this node waits for `kubectl kraftlet recover-quorum` [{reason}]")),
+            Severity::Note.label(format_args!("this node is waiting for `kubectl kraftlet recover-quorum` [{reason}]")),
         );
         let mut signal = pin!(program::termination_signal()?);
         let (sender, mut calls) = mpsc::channel(4);
@@ -179,7 +179,7 @@ impl NodeRecovery {
         let server = tokio::spawn(agent_api::serve_recovery(listener, sender, stopped));
         while self.start == NodeStart::Wait {
             tokio::select! {
-                () = &mut signal => return Err(CommandError::new(Exit::Retryable, reason, "ended during a recovery")),
+                () = &mut signal => return Err(CommandError::new(Exit::Retryable, reason, "stopped during a recovery")),
                 Some(call) = calls.recv() => call.respond(async |request| self.respond(request, inputs).await).await,
                 () = sleep(POLL_INTERVAL) => {
                     self.read_mounted_record(inputs)?;

@@ -27,8 +27,9 @@ pub(super) async fn check(
     }
 
     let message = format!(
-        "the disks are from the namespace {original:.63}, and the cluster there may have the same CA, so that these nodes \
-         would register with it; if it is gone, has another CA, or the network blocks them, add --isolated"
+        "the disks are from the namespace {original:.63}, and the cluster there may have the same CA, in which \
+         case these nodes would register with it; add --isolated if that cluster no longer exists, has a \
+         different CA, or is blocked from these nodes by the network"
     );
     Err(CommandError::new(Exit::ActionRequired, Reason::RecoveryUnsupported, message))
 }

@@ -15,13 +15,12 @@ pub(super) fn check_empty_disks(cluster: &Cluster, namespace: &str, nodes: &[Rec
     if cluster.is_formed() != Ok(true) || !nodes.iter().all(is_empty) {
         return None;
     }
-    let cause =
-        "all disks are empty, but the cluster has formed before; if its records are needed, restore its volumes";
+    let cause = "all disks are empty, but the cluster has formed before; if you need its records, restore its volumes";
     let edit = if cluster.identity.is_none() { " with `formed: false`" } else { "" };
     let steps = state::steps_to_start_anew(Some(namespace), &cluster.name);
     let disks = CheckedObject::new(DoctorArea::Disk, "disks");
     let finding = disks.finding(DoctorSeverity::Outage, Reason::RecoverySeedMissing, cause);
-    Some(finding.with_evidence(format_args!("otherwise start anew: {steps}{edit}")))
+    Some(finding.with_evidence(format_args!("otherwise, start over with an empty cluster: {steps}{edit}")))
 }
 
 /// `assessment` is what `recover-quorum` would do with these nodes.
@@ -31,14 +30,14 @@ pub fn check_lost_quorum(
 ) -> Option<DoctorFinding> {
     let quorum = CheckedObject::new(DoctorArea::Disk, "quorum");
     let lost = || {
-        let cause = "most controllers have no metadata log, or have one from another namespace, so the quorum cannot elect \
-                     a leader";
+        let cause = "most controllers have no metadata log, or have a log from another namespace, so the quorum cannot \
+                     elect a leader";
         quorum.finding(DoctorSeverity::Outage, Reason::RecoveryNeeded, cause).with_next(NextCommand::RecoverQuorum)
     };
     let finding = match assessment {
         Ok(RecoveryAssessment::New(_)) => lost(),
         Ok(RecoveryAssessment::Unfinished) => {
-            let cause = "a recovery has begun and is not complete; nodes may wait for it in init";
+            let cause = "a recovery has started but is not complete; nodes may be waiting for it in init";
             quorum.critical(Reason::RecoveryUnfinished, cause).with_next(NextCommand::RecoverQuorum)
         }
         Err(refusal) => {
@@ -51,7 +50,7 @@ pub fn check_lost_quorum(
                     quorum.warning(refusal.reason(), format_args!("no recovery is needed: {refusal}"))
                 }
                 Reason::RecoveryCopyUnreadable => {
-                    let cause = "it is unknown whether disks are lost; start the nodes that are down first";
+                    let cause = "cannot determine whether disks are lost; first start the nodes that are down";
                     quorum.warning(refusal.reason(), cause).with_next(NextCommand::RecoverQuorum)
                 }
                 _ => lost().with_evidence(refusal),

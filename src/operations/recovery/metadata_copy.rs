@@ -102,7 +102,7 @@ impl NodeDisks {
     pub fn read_seed(&self, file: &str, start: u64, length: u64) -> io::Result<SeedChunk> {
         check_log_file_name(file)?;
         if length > MAX_SEED_CHUNK_BYTES {
-            return Err(invalid(format!("{length} bytes are requested; want at most {MAX_SEED_CHUNK_BYTES}")));
+            return Err(invalid(format!("{length} bytes were requested, expected at most {MAX_SEED_CHUNK_BYTES}")));
         }
         let mut file = open(&self.copy_folder().join(file))?;
         file.seek(SeekFrom::Start(start))?;

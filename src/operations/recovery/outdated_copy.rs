@@ -33,7 +33,7 @@ pub(super) fn outdated_cause(disks: &NodeDisks, settings: &Path, recovery: &Reco
     let is_of_present_history = Some(recorded.epoch) >= recovery.epoch();
     (is_of_present_history && end_offset < recorded.end_offset).then(|| {
         format!(
-            "{log_dir} has gone back in time: its metadata log ends at offset {end_offset}, and had reached {}",
+            "{log_dir} is outdated: its metadata log ends at offset {end_offset}, but had already reached offset {}",
             recorded.end_offset
         )
     })

@@ -56,7 +56,7 @@ impl RecoveryParticipant {
     /// The report without a leader. The controllers are tried first: if none runs, the copy cannot change any more.
     pub async fn report(&self, phase: NodePhase) -> Result<NodeReport, ReportedError> {
         let running_controllers = self.running_controllers().await;
-        let disk = self.on_disks("cannot read it", |disks| Ok(disks.report())).await?;
+        let disk = self.on_disks("cannot read the directory", |disks| Ok(disks.report())).await?;
         Ok(NodeReport { phase, disk, running_controllers, leader: None })
     }
 

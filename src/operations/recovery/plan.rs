@@ -220,8 +220,11 @@ fn check_majority_lost(
         return Ok(());
     }
     let are_restored = able.iter().any(|node| node.is_outdated());
-    let advice =
-        if are_restored { "confirm their old disks with the command in the log of init" } else { "start them" };
+    let advice = if are_restored {
+        "confirm their old disks with the command shown in the init container's log"
+    } else {
+        "start them"
+    };
     let message = format!(
         "{} of {voters} voters still have their metadata log ({}), and can elect a leader; {advice}",
         able.len(),
@@ -238,8 +241,8 @@ fn check_all_copies_read(nodes: &[RecoveryNode], named: &BTreeSet<NodeId>) -> Re
     }
     let flags: String = missing.iter().map(|node| format!(" --without {}", node.pod)).collect();
     let message = format!(
-        "the metadata log of {} cannot be read, and may be the longest; start what is down, or make sure that it is \
-         off and add{flags}",
+        "the metadata log of {} cannot be read, and may be the longest; start the nodes that are down, or make sure \
+         that they are stopped and add{flags}",
         pod_names(missing)
     );
     Err(ReportedError::new(Reason::RecoveryCopyUnreadable, message))
@@ -259,8 +262,8 @@ fn choose_seed<'a>(
         Some((node, MetadataCopy::Intact(seed))) => Ok((node, seed)),
         Some((RecoveryNode { pod, .. }, MetadataCopy::Damaged { position, defect })) => {
             let message = format!(
-                "the longest metadata log, that of {pod} ({position}), is damaged: {defect}; to lose what only this \
-                 one has, add --without {pod}"
+                "the longest metadata log, on {pod} ({position}), is damaged: {defect}; to give up the metadata that \
+                 only this log has, add --without {pod}"
             );
             Err(ReportedError::new(Reason::RecoverySeedDamaged, message))
         }
@@ -272,12 +275,13 @@ fn choose_seed<'a>(
 
 fn check_supported(seed: &IntactCopy, settings: &RecoverySettings) -> Result<(), ReportedError> {
     let message = if !settings.kafka_version.is_at_least(3, 9) {
-        format!("the settings have Kafka {}; want 3.9 or newer for a recovery", settings.kafka_version)
+        format!("the settings specify Kafka {}, but a recovery requires 3.9 or newer", settings.kafka_version)
     } else if settings.is_dynamic && seed.voters.is_empty() {
-        "the settings have a dynamic quorum, but the metadata log is that of a static one; set quorum.type back"
+        "the settings specify a dynamic quorum, but the metadata log is from a static quorum; set quorum.type back to \
+         static"
             .to_owned()
     } else if !settings.is_dynamic && !seed.voters.is_empty() {
-        "the settings have a static quorum, but the metadata log has voters; set quorum.type to dynamic".to_owned()
+        "the settings specify a static quorum, but the metadata log lists voters; set quorum.type to dynamic".to_owned()
     } else {
         return Ok(());
     };
@@ -301,8 +305,8 @@ fn check_seed_is_current(
         let newer_ms = changed_at_ms.saturating_sub(seed.written_at_ms);
         if newer_ms > CLOCK_TOLERANCE_MS {
             let message = format!(
-                "the longest metadata log, that of {}, ends {} s before the last change of a partition on {}, so it is \
-                 an old backup; with it Kafka would drop newer topics, and leader epochs would go backwards",
+                "the longest metadata log, on {}, ends {} s before the last change to a partition on {}, so it is an \
+                 old backup; with this log, Kafka would drop newer topics, and leader epochs would go backwards",
                 source.pod,
                 newer_ms / 1000,
                 node.pod
@@ -333,7 +337,8 @@ fn choose_controllers(
     let needed = if settings.is_dynamic { 1 } else { majority(settings.controllers.len()) };
     if available.len() < needed {
         let message = format!(
-            "the pods of {} controllers respond; want {needed} for the new quorum, which may have empty disks",
+            "the pods of {} controllers respond, but the new quorum needs {needed}; start more controller pods, which \
+             may have empty disks",
             available.len()
         );
         return Err(ReportedError::new(Reason::RecoveryControllersMissing, message));
@@ -350,7 +355,7 @@ fn next_epoch(record: &RecoveryRecord, nodes: &[RecoveryNode]) -> Result<i32, Re
     let highest = of_nodes.chain(of_record).flatten().max().unwrap_or_default();
     // Later elections need room too.
     if highest > i32::MAX - 2 * EPOCH_MARGIN {
-        let message = format!("a node has epoch {highest}, which leaves no room for a higher one");
+        let message = format!("a node has epoch {highest}, which leaves no room for a higher epoch");
         return Err(ReportedError::new(Reason::RecoveryUnsupported, message));
     }
     Ok(highest + EPOCH_MARGIN)

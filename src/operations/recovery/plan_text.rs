@@ -31,18 +31,18 @@ pub fn render_plan(plan: &RecoveryPlan, nodes: &[RecoveryNode], settings: &Recov
     let source = names_of(nodes, &BTreeSet::from([seed.source]));
     let written_at = rfc3339(UNIX_EPOCH + Duration::from_millis(plan.written_at_ms.try_into().unwrap_or_default()));
     let mut lines = vec![
-        format!("Seed: the metadata log of {source} ({}). No other one is longer, and it is intact.", seed.position),
+        format!("Seed: the metadata log of {source} ({}). It is intact, and no other log is longer.", seed.position),
         String::new(),
         "What can be lost:".to_owned(),
-        format!("- changes of topics, configs, users and ACLs after {written_at:.0}, where the seed ends"),
+        format!("- changes to topics, configs, users and ACLs after {written_at:.0}, where the seed ends"),
     ];
     let empty_brokers = names_of(nodes, &seed.empty_brokers);
     if !empty_brokers.is_empty() {
-        lines.push(format!("- records that only the lost disks of {empty_brokers} had"));
+        lines.push(format!("- records that were only on the lost disks of {empty_brokers}"));
     }
     let named = names_of(nodes, &settings.without);
     if !named.is_empty() {
-        lines.push(format!("- metadata and records that only {named} had, also if they return"));
+        lines.push(format!("- metadata and records that were only on {named}, even if these nodes return"));
     }
     let stopped = pod_names(nodes.iter().filter(|node| !node.keeps_running()));
     let controllers = names_of(nodes, &seed.controllers);
@@ -52,7 +52,8 @@ pub fn render_plan(plan: &RecoveryPlan, nodes: &[RecoveryNode], settings: &Recov
         format!("1. Delete the pods {stopped}. Their new pods wait in init. Other brokers keep running."),
         format!("2. Copy the seed to {controllers}, and continue it in a new epoch. Old logs are moved aside."),
         format!("3. Start {controllers}, and wait for a leader."),
-        "4. Start the brokers that have data. Each partition without a leader gets its longest replica.".to_owned(),
+        "4. Start the brokers that have data. For each partition without a leader, elect the longest replica."
+            .to_owned(),
         "5. Start the other nodes, and wait until the controllers have joined.".to_owned(),
     ]);
     lines.join("\n")
@@ -63,11 +64,11 @@ pub(crate) fn render_elections(pods: &str) -> String {
     format!(
         "The quorum has a leader, and stays as it is. The replicas on {pods} count as lost.\n\n\
          What can be lost:\n\
-         - in their partitions without a leader, the records that no running broker has\n\n\
+         - records that no running broker has, in the affected partitions that have no leader\n\n\
          Steps:\n\
-         1. Wait for the other brokers. Name a broker that cannot start with --without.\n\
+         1. Wait for the other brokers. If a broker cannot start, name it with --without.\n\
          2. For each of these partitions, elect the replica with the newest leader epoch, and then the longest log.\n\
-         3. Delete the pods that wait in init. Their new pods copy what they lack."
+         3. Delete the pods that are waiting in init. Their new pods copy the missing data."
     )
 }
 

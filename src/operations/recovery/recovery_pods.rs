@@ -51,13 +51,15 @@ const INIT_LOG_LINES: u32 = 200;
 
 impl<'a> RecoveryPods<'a> {
     pub(crate) async fn new(session: &'a ClusterSession) -> Result<Self, CommandError> {
-        let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pod");
+        let no_pod = || CommandError::new(Exit::Usage, Reason::ClusterNotFound, "the cluster has no pods");
         let annotations = session.pods.iter().filter_map(|pod| pod.metadata.annotations.cluster.as_ref());
         let names: BTreeSet<&str> = annotations.map(String::as_str).collect();
         if names.len() > 1 {
             let names = BoundedText::new(Vec::from_iter(names).join(", "));
-            let message =
-                format!("the pods name the ConfigMaps {names}; want one, in which all of them find the record");
+            let message = format!(
+                "the pods use different ConfigMaps ({names}), expected a single ConfigMap from which all pods read the \
+                 recovery record"
+            );
             return Err(CommandError::new(Exit::ActionRequired, Reason::RecoveryUnsupported, message));
         }
         let settings = SettingsConfigMap::read(session, session.pods.first().ok_or_else(no_pod)?).await?;
@@ -78,7 +80,10 @@ impl<'a> RecoveryPods<'a> {
     pub(crate) fn node_ids(&self, pods: &[String]) -> Result<BTreeSet<NodeId>, CommandError> {
         let node_id = |pod: &String| {
             self.node_of(pod).map(|(node_id, _)| node_id).ok_or_else(|| {
-                let message = format!("{pod} is no node; the settings have pools for {}", self.cluster.pool_names());
+                let message = format!(
+                    "{pod} is not a node of this cluster; the settings have pools for {}",
+                    self.cluster.pool_names()
+                );
                 CommandError::new(Exit::Usage, Reason::PodNotFound, message)
             })
         };
@@ -123,7 +128,7 @@ impl RecoveryCluster for RecoveryPods<'_> {
         // An earlier record has no unfinished recovery, so this one would count as complete.
         if let Some(latest) = self.latest.as_ref().filter(|latest| latest.revision > record.revision) {
             let message = format!(
-                "{place} was set back; stop the tool that syncs it, and restore this text: {}",
+                "{place} was reverted to an earlier version; stop the tool that syncs it, and restore this text: {}",
                 latest.encode()
             );
             return Err(ReportedError::new(Reason::RecoveryRecordMissing, message));
@@ -132,7 +137,7 @@ impl RecoveryCluster for RecoveryPods<'_> {
         if is_newer && self.unconfirmed.as_ref() != Some(&record) {
             let message = format!(
                 "another recovery is running: a second `recover-quorum --confirm` has changed {place}; let that \
-                 command finish, and run this one again only if the other has ended with an error"
+                 command finish, and run this command again only if the other command fails"
             );
             return Err(ReportedError::new(Reason::RecoveryUnfinished, message));
         }
@@ -153,13 +158,14 @@ impl RecoveryCluster for RecoveryPods<'_> {
             } else {
                 self.unconfirmed = Some(record.clone());
             }
-            return Err(error.reported("cannot store the record in the ConfigMap"));
+            return Err(error.reported("cannot store the recovery record in the ConfigMap"));
         }
         self.latest = Some(record.clone());
         // Every pod reads the copy in the settings, and the webhook adds it to the state.
         if let Err(error) = self.state().change(|stored| record.in_place_of(stored)).await {
             print_note(
-                Severity::Note.label(format_args!("one copy of the record is not written: {}", error_chain(&error))),
+                Severity::Note
+                    .label(format_args!("one copy of the recovery record was not written: {}", error_chain(&error))),
             );
         }
         Ok(())
@@ -214,8 +220,8 @@ async fn read_report(api: ApiClient, pod: ClusterPod, orders_port: AgentTarget) 
         Err(cause) if !pod.is_running(INIT_CONTAINER) => cause,
         Ok(_) | Err(_) => match ask_agent(&orders_port, &RecoveryRequest::Report).await {
             Ok(RecoveryResponse::Report(report)) => return Ok(*report),
-            Ok(_) => "the agent has responded to another request".to_owned(),
-            Err(error) if error.reason() == Reason::AgentUnreachable => "the agent does not listen yet".to_owned(),
+            Ok(_) => "the agent sent a response that does not match the request".to_owned(),
+            Err(error) if error.reason() == Reason::AgentUnreachable => "the agent is not listening yet".to_owned(),
             Err(error) => error_chain(&error),
         },
     };
@@ -227,7 +233,7 @@ async fn ask_agent(target: &AgentTarget, request: &RecoveryRequest) -> Result<Re
     match agent_api::ask_for_recovery(target, request, Instant::now() + RESPONSE_TIMEOUT).await {
         Err(error) if error.reason() == Reason::AgentResponseInvalid && error.is_retryable() => {
             tracing::debug!("{}", error_chain(&error));
-            let message = "its agent has not completed the response; the pod may be restarting";
+            let message = "the agent's response is incomplete; the pod may be restarting";
             Err(ReportedError::retryable(Reason::AgentNotResponding, message))
         }
         response => response,
@@ -241,6 +247,7 @@ async fn read_init_report(api: ApiClient, pod: ClusterPod, cause: String) -> Res
         let path = ApiResource::PODS.named(api.namespace(), pod.name())?;
         api.get_text(&path.container_log(INIT_CONTAINER, exit.is_previous(), INIT_LOG_LINES)?).await
     };
-    let log = read_log.await.map_err(|error| format!("cannot read the log of init: {}", error_chain(&error)))?;
+    let log =
+        read_log.await.map_err(|error| format!("cannot read the init container's log: {}", error_chain(&error)))?;
     NodeReport::from_init_log(&log).ok_or(cause)
 }

@@ -60,7 +60,7 @@ impl NodeDisks {
     ) -> io::Result<()> {
         let plan = match &record.preparing {
             Some(RecoveryPreparation::Seeding(plan)) if plan.controllers.contains(&self.node_id) => plan,
-            Some(_) | None => return Err(invalid("the record of the recovery has no seed for this node")),
+            Some(_) | None => return Err(invalid("the recovery record has no seed for this node")),
         };
         let folder = self.sibling(INCOMPLETE);
         match read_copy(&folder) {
@@ -97,8 +97,8 @@ impl NodeDisks {
     pub fn check_record_is_current(&self, record: &RecoveryRecord) -> Result<(), ReportedError> {
         let Some(note) = self.read_note()?.filter(|note| note.epoch() > record.epoch()) else { return Ok(()) };
         let message = format!(
-            "{} shows a recovery of the quorum that no ConfigMap has; restore the key {RECOVERY_KEY} beside the \
-             settings; this disk has {}",
+            "{} shows a quorum recovery that is not recorded in any ConfigMap; restore the key {RECOVERY_KEY} in the \
+             settings ConfigMap; this disk has {}",
             self.metadata_log_dir.join(NOTE_FILE).display(),
             note.encode()
         );
@@ -143,7 +143,7 @@ impl NodeDisks {
         // A person can restore a lost record from it, and then no node must wait.
         let note = record.at_stage(RecoveryStage::Complete).encode();
         apply(&[DiskStep::replace(self.metadata_log_dir.join(NOTE_FILE), note, FILE_MODE)])
-            .map_err(|error| self.failure("cannot note the recovery", &error))
+            .map_err(|error| self.failure("cannot write the recovery record", &error))
     }
 
     /// The error of an operation of a recovery on this disk.
@@ -182,7 +182,8 @@ impl NodeDisks {
             return Ok(None);
         }
         let mut paths = (1..=u8::MAX).map(|number| self.sibling(&format!("before_{epoch}_{number}")));
-        let path = paths.find(|path| !path.exists()).ok_or_else(|| invalid("too many old copies"))?;
+        let path =
+            paths.find(|path| !path.exists()).ok_or_else(|| invalid("too many old copies of the metadata log"))?;
         self.rename(&self.copy_folder(), &path)?;
         Ok(Some(path))
     }

@@ -136,12 +136,13 @@ impl RecoveryState<'_> {
         }
         let mut reports = self.nodes.iter().filter_map(|node| node.report.as_ref().ok());
         let controller = reports.find_map(|report| report.running_controllers.first())?;
-        Some(RecoveryStep::Wait(format!("controller {controller} still accepts connections; it must be stopped")))
+        Some(RecoveryStep::Wait(format!("controller {controller} still accepts connections, and must be stopped")))
     }
 
     fn store_plan(&self, RecoveryPlan { seed, .. }: RecoveryPlan) -> RecoveryStep {
         let source = names_of(self.nodes, &BTreeSet::from([seed.source]));
-        let message = format!("the seed is that of {source} ({}); the new epoch is {}", seed.position, seed.epoch);
+        let message =
+            format!("the seed is the metadata log of {source} ({}); the new epoch is {}", seed.position, seed.epoch);
         let awaited = self.select(|node| self.is_given_up(node) && node.has_data_beside_defect());
         let record = self.record.changed(|record| {
             record.awaited_brokers.extend(awaited);
