@@ -14,7 +14,8 @@ const CLIENT_OPTIONS: [&str; 4] = ["bootstrap-server", "bootstrap.server", "boot
 pub(super) fn warn(changes: &mut ManifestChanges, all: &[&Value], pools: &[FormerPool<'_>], settings_name: &str) {
     let ports = Vec::from_iter(pools.iter().flat_map(|pool| pool.config.broker_ports()));
     let certificate = format!(
-        "the annotation {CLIENT_ANNOTATION}: {settings_name}, and a service account that the setting clients.allow lists"
+        "the annotation {CLIENT_ANNOTATION}: {settings_name}, and a service account that is listed in the \
+         setting clients.allow"
     );
 
     for pool in pools {
@@ -22,17 +23,21 @@ pub(super) fn warn(changes: &mut ManifestChanges, all: &[&Value], pools: &[Forme
             |one: &&NamedValue| one.value.iter().any(|value| value.contains(':') && names_listener(value, &ports));
         let keys = Vec::from_iter(pool.properties.applied().filter(is_client).map(|one| one.name.as_str())).join(", ");
         if !keys.is_empty() {
-            let advice = "give that client TLS and a certificate, or remove its properties";
-            changes.warn(Concern::Start, pool.set, format!("a former listener may still be in {keys}; {advice}"));
+            let advice = "configure that client with TLS and a certificate, or remove its properties";
+            changes.warn(
+                Concern::Start,
+                pool.set,
+                format!("a client configured by {keys} may still use a former listener; {advice}"),
+            );
         }
         for (_, container) in containers(pool.pod, "containers").filter(|(index, _)| *index != pool.container_index) {
             let name = text(container, "name").unwrap_or_default();
             let advice = format!("move it to a Deployment whose pods have {certificate}");
             if connects(&pool.objects, pool.pod, container, &ports) {
-                let problem = "uses a former listener, so the pods may never be ready";
+                let problem = "uses a former listener, so the pods may never become ready";
                 changes.warn(Concern::Start, pool.set, format!("the container {name} {problem}; {advice}"));
             } else {
-                changes.note(pool.set, format!("the container {name} stays; if it is a client of Kafka, {advice}"));
+                changes.note(pool.set, format!("the container {name} is kept; if it is a Kafka client, {advice}"));
             }
         }
     }

@@ -61,7 +61,7 @@ impl FormerConfig {
         for one in &all {
             let absent = statements::inputs_of_kafka(one).into_iter().filter_map(|text| one.absent_variable(text));
             unreadable.extend(absent.map(|name| {
-                format!("the variable {name} may have Kafka's properties; add its ConfigMap or Secret to the file")
+                format!("the variable {name} may contain Kafka properties; add its ConfigMap or Secret to the file")
             }));
         }
         statements.extend(all.iter().flat_map(|one| statements::of_scripts(one)));
@@ -72,7 +72,8 @@ impl FormerConfig {
             let unseen = scripts.started_files().filter(|file| is_on_disk(pod, container, file));
             unreadable.extend(unseen.map(|file| {
                 format!(
-                    "Kafka's properties {file} are on a disk; mount a ConfigMap with them there, and add it to the file"
+                    "Kafka's properties file {file} is on a disk; mount a ConfigMap with the properties at that path, \
+                     and add the ConfigMap to the input file"
                 )
             }));
         }
@@ -237,12 +238,15 @@ fn ignored_variables(scripts: &ContainerScripts, image: ImageProfile) -> impl It
     unused.filter_map(move |name| {
         let key = statements::key_of_variable(name).filter(|key| is_critical(key))?;
         let right_name = match name.strip_prefix("KAFKA_CFG_") {
-            Some(rest) if !is_bitnami && !is_read_by_script && cluster::decides_fate_of_records(&key) => format!("KAFKA_{rest}"),
+            Some(rest) if !is_bitnami && !is_read_by_script && cluster::decides_fate_of_records(&key) => {
+                format!("KAFKA_{rest}")
+            }
             None if is_bitnami && !BITNAMI_ALIASES.contains(&key.as_str()) => name.replacen("KAFKA_", "KAFKA_CFG_", 1),
             _ => return None,
         };
         Some(format!(
-            "the image ignores the variable {name}, because KAFKA_CFG_ is the prefix of Bitnami's image; remove it, or rename it to {right_name}"
+            "the image ignores the variable {name}, because KAFKA_CFG_ is the prefix of Bitnami's image; \
+             remove the variable, or rename it to {right_name}"
         ))
     })
 }

@@ -51,7 +51,7 @@ pub(super) struct FormerPool<'a> {
 }
 
 pub(super) const NEW_MANIFESTS: &str = "start from the output of kraftlet new-cluster -o all";
-const IF_NO_NODE: &str = "if it is no node of Kafka, leave it out of the file";
+const IF_NO_NODE: &str = "if it is not a Kafka node, leave it out of the file";
 
 impl<'a> FormerPool<'a> {
     /// The refusal has all causes. `brokers` is their number in the whole cluster.
@@ -98,12 +98,13 @@ impl<'a> FormerPool<'a> {
         for source in missing.iter().filter(|one| has_config(one, &config, profile, is_own_image)) {
             let MissingSource { kind, name, .. } = source;
             unreadable.push(format!(
-                "{kind} {name} may have Kafka's properties or start script, and is not in the file; add it, or remove its mount"
+                "{kind} {name} may contain Kafka's properties or start script, but is not in the file; add it, or \
+                 remove its mount"
             ));
         }
         others.extend(unreadable.into_iter().map(|cause| refusal(Reason::PropertiesInvalid, cause)));
         if image.split([':', '@']).any(|part| part.ends_with("/kafka-native")) {
-            let cause = format!("the image {} has neither a JVM nor Kafka's scripts; want apache/kafka", quoted(image));
+            let cause = format!("the image {} has neither a JVM nor Kafka's scripts; use apache/kafka", quoted(image));
             others.push(refusal(Reason::ImageUnknown, cause));
         }
         let other_causes = InjectionRefusal::join(others.into_iter().map(Some)).err();
@@ -111,14 +112,16 @@ impl<'a> FormerPool<'a> {
         let disks = if let Some(count) =
             set.pointer("/spec/replicas").filter(|count| count.as_u64() == Some(0) || count.is_string())
         {
-            let cause =
-                format!("it has {count} replicas; want a number above 0 without quotes, or leave it out of the file");
+            let cause = format!(
+                "it has {count} replicas; set replicas to an unquoted number above 0, or leave it out of the file"
+            );
             Err(refusal(Reason::ManifestInvalid, cause))
         } else if kind == "StatefulSet" {
-            let cause = "Kafka has no persistent disk; add volumeClaimTemplates, and mount it in Kafka's container";
+            let cause =
+                "Kafka has no persistent disk; add volumeClaimTemplates, and mount the volume in Kafka's container";
             disks.ok_or_else(|| refusal(Reason::DiskEphemeral, cause.to_owned()))
         } else {
-            let cause = format!("its pods have no ordinals; want a StatefulSet, or {NEW_MANIFESTS}; {IF_NO_NODE}");
+            let cause = format!("its pods have no ordinals; use a StatefulSet, or {NEW_MANIFESTS}; {IF_NO_NODE}");
             Err(refusal(Reason::ManifestInvalid, cause))
         };
 
@@ -240,9 +243,10 @@ fn release(image: &str, profile: ImageProfile, options: &ConversionOptions<'_>) 
     if let Some((major, minor)) = of_tag.filter(|release| *release < (3, 7))
         && (is_tag_certain || options.kafka_version.is_none())
     {
-        let other_way = if is_tag_certain { "" } else { ", or --kafka-version if that tag is not Kafka's release" };
+        let other_way =
+            if is_tag_certain { "" } else { ", or pass --kafka-version if the tag is not the Kafka version" };
         let found = format!("the image {} has Kafka {major}.{minor}", quoted(image));
-        return Err(format!("{found}; want an image of Kafka 3.7 or newer (Confluent 7.7){other_way}"));
+        return Err(format!("{found}; use an image with Kafka 3.7 or newer (Confluent 7.7){other_way}"));
     }
 
     let tagged = of_tag.and_then(|(major, minor)| {
@@ -251,7 +255,12 @@ fn release(image: &str, profile: ImageProfile, options: &ConversionOptions<'_>) 
         let with_patch = tag.parse().ok().filter(|version: &KafkaVersion| version.release == (major, minor));
         with_patch.or(release.parse().ok())
     });
-    let unknown = || format!("the tag of the image {} names no release of Kafka; want --kafka-version", quoted(image));
+    let unknown = || {
+        format!(
+            "the tag of the image {} does not identify a Kafka version; specify it with --kafka-version",
+            quoted(image)
+        )
+    };
     options.kafka_version.or(tagged).ok_or_else(unknown)
 }
 
@@ -275,7 +284,7 @@ pub(super) fn roles(
         return Ok(*roles);
     }
     Err(format!(
-        "the manifests have no single, literal value of process.roles; want --roles {name}=broker,controller, or \
-         {name}=broker or {name}=controller; {IF_NO_NODE}"
+        "the manifests do not set process.roles to a single, literal value; pass --roles \
+         {name}=broker,controller, or {name}=broker or {name}=controller; {IF_NO_NODE}"
     ))
 }

@@ -127,17 +127,18 @@ fn summary(name: &str, version: KafkaVersion, pools: &[FormerPool<'_>], first: &
         Vec::from_iter(pools.iter().map(|pool| format!("{} ({} x {})", pool.name(), pool.replicas(), pool.roles)));
     let log_dirs = Vec::from_iter(first.disks.log_dirs.iter().map(|dir| dir.display().to_string()));
     format!(
-        "the new cluster {name} has Kafka {version}, the nodes {}, and its records in {}",
+        "the new cluster {name} runs Kafka {version} on the nodes {}, and stores its records in {}",
         pools.join(" and "),
         log_dirs.join(", ")
     )
 }
 
 fn add_next_steps(report: &mut ConversionReport, has_secret: bool) {
-    let empty = "this is a new, empty cluster; for one that has data, do not apply it, and run kubectl kraftlet adopt";
+    let empty = "this is a new, empty cluster; if your cluster has data, do not apply the output, and run kubectl \
+                 kraftlet adopt instead";
     report.add(Concern::Records, empty.to_owned());
     let secret = if has_secret { "it contains a Secret, so protect it" } else { "it contains no Secret" };
-    report.add(Concern::Summary, format!("keep the output, because each run prints another cluster id; {secret}"));
+    report.add(Concern::Summary, format!("keep the output, because each run generates a new cluster id; {secret}"));
 }
 
 /// Such as a repeated key.
@@ -157,7 +158,7 @@ fn remove_server_fields(changes: &mut ManifestChanges, object: &Value) {
 fn warn_of_other_sets(changes: &mut ManifestChanges, all: &[&Value], pools: &[FormerPool<'_>], first: &FormerPool<'_>) {
     for object in all.iter().filter(|object| text(object, "kind") == Some("StatefulSet")) {
         if !is_pool(object, pools) && workloads::kafka_container(object, &first.objects, false).is_some() {
-            changes.warn(Concern::Start, object, "it is not taken for a node of Kafka, and stays unchanged");
+            changes.warn(Concern::Start, object, "it is not recognised as a Kafka node, and is left unchanged");
         }
     }
 }
@@ -170,7 +171,7 @@ fn warn_of_other_voters(changes: &mut ManifestChanges, pool: &FormerPool<'_>, co
         changes.warn(
             Concern::Records,
             pool.set,
-            format!("the number of voters was {count}, and is {controllers} in the new cluster"),
+            format!("the number of voters was {count}, but is {controllers} in the new cluster"),
         );
     }
 }
@@ -181,7 +182,7 @@ fn check_added_names(changes: &ManifestChanges, pool: &FormerPool<'_>, settings:
     for (kind, name) in added.chain([(CONFIG_MAP, settings)]) {
         if pool.objects.find(kind, name).is_some() {
             return Err(invalid(format!(
-                "the manifests have a {kind} {name}, and kraftlet needs that name; rename it"
+                "the manifests already have a {kind} {name}, but kraftlet needs that name; rename your {kind}"
             )));
         }
     }
@@ -208,11 +209,11 @@ fn new_text(document: &ManifestDocument<'_>, changes: &mut ManifestChanges) -> R
     match inject::change_text(&source.text, source.format, document.value(), &wanted, []) {
         Some(ChangedText::Edited(text)) => Ok(text),
         Some(ChangedText::Rewritten(text)) => {
-            changes.warn(Concern::Other, &wanted, "its text is written anew, without comments and anchors");
+            changes.warn(Concern::Other, &wanted, "its text is rewritten without comments and anchors");
             Ok(text)
         }
         None => {
-            Err(invalid("a document cannot be edited in its present form; want it as kubectl prints it".to_owned()))
+            Err(invalid("a document cannot be edited in its current form; format it as kubectl prints it".to_owned()))
         }
     }
 }

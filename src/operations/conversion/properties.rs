@@ -176,7 +176,8 @@ impl PropertyChoice<'_> {
             let Some(dirs) = chosen.property.public_value().filter(|list| is_list_of_paths(list)) else {
                 let variable = self.variable_name(&key);
                 return Err(format!(
-                    "{key} is no literal path outside a Secret; state one for all pods in the variable {variable} of Kafka's container"
+                    "{key} is not a literal path, or comes from a Secret; set a literal path for all pods in the \
+                     variable {variable} of Kafka's container"
                 ));
             };
             let is_metadata = key == "metadata.log.dir";
@@ -213,7 +214,8 @@ impl PropertyChoice<'_> {
             return Ok(Some(last));
         }
         Err(format!(
-            "a script or file that may not apply has {}; state the value that you want in the variable {} of Kafka's container",
+            "a script or file that may not apply has {}; set the value that you want in the variable {} of Kafka's \
+             container",
             shown(own.iter().chain(larger)),
             self.variable_name(last.key())
         ))
@@ -240,7 +242,8 @@ impl PropertyChoice<'_> {
             && self.is_safer(first, variable)
         {
             return Err(format!(
-                "the variable {name} is less safe than {} of a script or file, which may have overridden it; remove one of them",
+                "the variable {name} is less safe than {} in a script or file, which may have overridden it; remove \
+                 one of them",
                 shown(stronger.into_iter())
             ));
         }
@@ -261,8 +264,9 @@ impl PropertyChoice<'_> {
         if is_risky && others.iter().all(|one| is_larger(one) || (is_passed_on && is_same(one))) {
             let uses = if is_passed_on { " and each line that uses it" } else { "" };
             return Err(format!(
-                "the variable {name} may have had no effect, because the command or a mounted file bypasses the image's \
-                 entry point; remove it{uses}, convert, and add {line} to the setting properties if you want it"
+                "the variable {name} may have had no effect, because the command or a mounted file bypasses the \
+                 image's entry point; remove it{uses}, convert again, and add {line} to the `properties` setting if \
+                 you need it"
             ));
         }
 
@@ -270,7 +274,8 @@ impl PropertyChoice<'_> {
             return Ok(may_be_ignored.then_some(line));
         }
         let is_doubtful = is_risky || others.iter().any(|one| one.property.value != variable.property.value);
-        Ok(is_doubtful.then(|| format!("{line}; lines that may not have applied have {}", shown(others.iter()))))
+        Ok(is_doubtful
+            .then(|| format!("{line}; scripts or files that may not have applied have {}", shown(others.iter()))))
     }
 
     fn is_as_safe(&self, one: &PropertyStatement, other: &PropertyStatement) -> bool {

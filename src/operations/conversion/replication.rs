@@ -38,7 +38,7 @@ pub(super) fn name_new_defaults(changes: &mut ManifestChanges, pools: &[FormerPo
     let raised = defaults.iter().filter(|(key, value)| *value > 1 && first.properties.get(key).is_none());
     let raised = Vec::from_iter(raised.map(|(key, value)| format!("{key}={value}"))).join(" and ");
     if !raised.is_empty() {
-        changes.note(first.set, format!("it gets {raised}, where Kafka's default is 1"));
+        changes.note(first.set, format!("the new cluster uses {raised} instead of Kafka's default of 1"));
     }
 }
 
@@ -47,11 +47,11 @@ pub(super) fn warn_of_other_minimum(changes: &mut ManifestChanges, pools: &[Form
     let Some(of_brokers) = first.properties.get(MIN_INSYNC_REPLICAS) else { return };
     for pool in pools.iter().filter(|pool| !pool.roles.is_broker()) {
         if pool.properties.get(MIN_INSYNC_REPLICAS).is_some_and(|own| own.value != of_brokers.value) {
-            let risk = "a controller may store its value for all brokers; want the same in all pools";
+            let risk = "a controller may store its value for all brokers; set the same value in all pools";
             changes.warn(
                 Concern::Records,
                 pool.set,
-                format!("its {MIN_INSYNC_REPLICAS} is not the brokers', and {risk}"),
+                format!("its {MIN_INSYNC_REPLICAS} differs from the brokers' value, and {risk}"),
             );
         }
     }

@@ -50,7 +50,7 @@ pub(super) fn convert(changes: &mut ManifestChanges, pools: &[FormerPool<'_>], c
                 changes.warn(
                     Concern::Other,
                     &service,
-                    "it is added, and replaces a Service of that name from another file",
+                    "it is added, and will replace any Service with the same name from another file",
                 );
                 changes.add(service);
             }
@@ -85,11 +85,13 @@ fn warn_of_lost_ports(changes: &mut ManifestChanges, pool: &FormerPool<'_>, clie
         let ports = list(service.get("spec"), "ports").iter().filter_map(|one| target_port(pool, one));
         for port in ports.filter(|port| former_ports.contains(port)) {
             let problem = match client_ports.contains(&port) {
-                false => "has no listener for clients any more",
+                false => "no longer has a client listener",
                 true if is_for_all => continue,
-                true => "needs a certificate, and the brokers advertise only their names inside Kubernetes",
+                true => {
+                    "now requires a client certificate, and the brokers advertise only their Kubernetes-internal names"
+                }
             };
-            changes.warn(Concern::Clients, service, format!("its port {port} of the pods {problem}"));
+            changes.warn(Concern::Clients, service, format!("its target port {port} {problem}"));
         }
     }
 }

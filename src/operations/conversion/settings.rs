@@ -82,8 +82,9 @@ fn cluster_domain<'p>(pools: &'p [FormerPool<'_>]) -> Result<Option<&'p str>, In
         of_keys.into_iter().chain([words]).map(domains_in).find(|domains| !domains.is_empty()).unwrap_or_default();
     if domains.len() > 1 {
         let domains = Vec::from_iter(domains).join(" and ");
-        let message =
-            format!("the nodes' addresses end in {domains}; want the domain of your Kubernetes cluster in all");
+        let message = format!(
+            "the nodes' addresses end in {domains}; use the domain of your Kubernetes cluster in all addresses"
+        );
         return Err(InjectionRefusal::new(Reason::ManifestInvalid, message));
     }
     Ok(domains.into_iter().find(|domain| *domain != cluster::default_cluster_domain()))
@@ -101,8 +102,8 @@ fn properties<'p>(pools: &'p [FormerPool<'_>]) -> Result<PropertyGroups<'p>, Inj
         let lines = stateful_set::carried_properties(pool, false);
         if *groups.entry(group).or_insert_with(|| lines.clone()) != lines {
             let message = format!(
-                "StatefulSet {}: its files or scripts have other properties than those of another one with the same roles; \
-                 move the differences into variables",
+                "StatefulSet {}: its files or scripts set different properties from another StatefulSet with the same \
+                 roles; move the differences into variables",
                 pool.name()
             );
             return Err(InjectionRefusal::new(Reason::PropertiesInvalid, message));

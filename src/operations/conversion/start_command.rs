@@ -25,7 +25,7 @@ pub(super) fn add(changes: &mut ManifestChanges, pool: &FormerPool<'_>, containe
     let is_copy = image.contains("bitnami") && scripts.has("/opt/bitnami/") && script.starts_with("/opt/bitnami/");
 
     let place = if is_copy {
-        format!("it must have {script}")
+        format!("the image must contain {script}")
     } else {
         let is_plain = |path: &&str| path.starts_with('/') && path.chars().all(|char| is_in_key(char) || char == '/');
         let former = scripts.words().filter(is_plain).find_map(|path| Some(path.split_once(START_SCRIPT)?.0));
@@ -34,8 +34,8 @@ pub(super) fn add(changes: &mut ManifestChanges, pool: &FormerPool<'_>, containe
     };
     let (image, profile) = (quoted(image), pool.profile);
     let message = format!(
-        "the image {image} is unknown, and is assumed to read variables as {profile} (--image-profile); {place}; properties that are \
-         built into the image are lost"
+        "the image {image} is unknown, and is assumed to read variables as the {profile} profile does \
+         (--image-profile); {place}; properties that are built into the image are lost"
     );
     changes.warn(Concern::Start, pool.set, message);
 }

@@ -89,13 +89,13 @@ fn remove_formatters(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     for (container, scripts) in list(pool.pod.get("spec"), "initContainers").iter().zip(&pool.config.init_scripts) {
         let name = text(container, "name").unwrap_or_default();
         let fate = if scripts.formats_storage {
-            "is removed, because it formats the disks; add its other steps again, if it has any"
+            "is removed, because it formats the disks; if it has other steps, add them back"
         } else {
             kept.push(container);
             if script_steps::is_harmless(scripts) {
                 continue;
             }
-            "stays; remove it if it formats the disks, or uses a former listener"
+            "is kept; remove it if it formats the disks or uses a former listener"
         };
         changes.warn(Concern::Start, pool.set, format!("the init container {name} {fate}"));
     }
@@ -144,7 +144,7 @@ fn remove_variables<'p>(
             set_field(&mut copy, &[field], Value::Object(entries));
         }
         if is_changed {
-            changes.note(original, format!("it stays unchanged, and the pods read its copy {copy_name}"));
+            changes.note(original, format!("it is left unchanged, and the pods read its copy {copy_name}"));
             changes.add(copy);
             set_field(source, &[if kind == SECRET { "secretRef" } else { "configMapRef" }, "name"], json!(copy_name));
         }
@@ -157,7 +157,7 @@ fn remove_variables<'p>(
         changes.warn(
             Concern::Start,
             pool.set,
-            format!("a variable refers to $({name}), which is removed; give it another value"),
+            format!("a variable refers to $({name}), which is removed; change the value that refers to it"),
         );
     }
     set_field(container, &["env"], json!(env));
@@ -183,7 +183,7 @@ fn replace_files(changes: &mut ManifestChanges, pool: &FormerPool<'_>, mounts: &
     origins.extend(has_command(pool).then(|| "its command".to_owned()));
     let origins = if origins.is_empty() { "its pods".to_owned() } else { origins.join(" and ") };
     if !pool.config.files.is_empty() || (has_command(pool) && !carried_properties(pool, false).is_empty()) {
-        changes.note(pool.set, format!("the properties of {origins} are in the settings"));
+        changes.note(pool.set, format!("the properties of {origins} are moved to the settings"));
     }
     let secret_lines = carried_properties(pool, true);
     if secret_lines.is_empty() {
@@ -200,7 +200,7 @@ fn replace_files(changes: &mut ManifestChanges, pool: &FormerPool<'_>, mounts: &
     changes.set(pool.set, &["spec", "template", "spec", "volumes"], json!(volumes));
     mounts
         .push(json!({"name": PROPERTIES_VOLUME, "mountPath": cluster::default_properties_folder(), "readOnly": true}));
-    changes.note(pool.set, format!("the secret properties of {origins} are in the new Secret {name}"));
+    changes.note(pool.set, format!("the secret properties of {origins} are moved to the new Secret {name}"));
 }
 
 /// The settings have the same directories for all pools. A pool that lacks a disk at one of them mounts another one there.
@@ -228,7 +228,7 @@ fn mount_disks(changes: &mut ManifestChanges, pool: &FormerPool<'_>, storage: &P
 
     for disk in unused.iter().skip(places.len()) {
         let (name, path) = (text(disk, "name").unwrap_or_default(), path_of(disk).display());
-        let cause = "because all pools have the log directories and the metadata.log.dir of the first brokers";
+        let cause = "because all pools use the log directories and the metadata.log.dir of the first pool with brokers";
         changes.warn(Concern::Records, pool.set, format!("its disk {name} at {path} stays unused, {cause}"));
     }
     let is_uncertain = pool.properties.doubtful_critical.keys().any(|key| key.starts_with("log.dir"));
@@ -284,26 +284,35 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     }
     if !properties.doubtful.is_empty() {
         let keys = properties.doubtful.join(", ");
-        warn(Concern::Records, format!("check {keys}: a script or file may have given the former Kafka other values"));
+        warn(
+            Concern::Records,
+            format!("check {keys}: a script or file may have set different values in the former cluster"),
+        );
     }
     for (key, values) in &properties.doubtful_critical {
-        let doubt = "a script or file may have given the former Kafka another value";
-        warn(Concern::Records, format!("check {key}: {doubt}; the new one gets {values}"));
+        let doubt = "a script or file may have set a different value in the former cluster";
+        warn(Concern::Records, format!("check {key}: {doubt}; the new cluster gets {values}"));
     }
     if !properties.dead_keys.is_empty() {
         let keys = Vec::from_iter(properties.dead_keys.iter().map(String::as_str)).join(", ");
         warn(
             Concern::Records,
-            format!("left out, because a smaller unit hides it or these roles do not read it: {keys}"),
+            format!(
+                "left out, because a property with a smaller unit overrides them or nodes with these roles do not \
+                 read them: {keys}"
+            ),
         );
     }
     for file in &config.guessed_files {
         let file = file.display();
-        warn(Concern::Records, format!("the properties of {file} apply, but Kafka may never have read that file"));
+        warn(
+            Concern::Records,
+            format!("the properties of {file} are applied, but Kafka may never have read that file"),
+        );
     }
     for dir in properties.log_dirs.iter().flat_map(|list| list.split(',')).map(str::trim) {
         if pool.disks.disk_of(Path::new(dir)).is_none() {
-            let problem = "is on no persistent disk, or a volume of the image hides the disk";
+            let problem = "is not on a persistent disk, or a volume declared by the image hides the disk";
             warn(Concern::Records, format!("its log directory {dir} {problem}; the new nodes do not use it"));
         }
     }
@@ -311,17 +320,19 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
         if paths.is_empty() {
             warn(
                 Concern::Start,
-                format!("{kind} {name} is not in the file; init refuses its variables for ids and listeners"),
+                format!(
+                    "{kind} {name} is not in the file; init will refuse any of its variables that set ids or listeners"
+                ),
             );
         } else if kind == CONFIG_MAP {
             warn(
                 Concern::Records,
-                format!("{kind} {name} is not in the file; unless you add it, properties in it are lost"),
+                format!("{kind} {name} is not in the file; unless you add it, any properties in it are lost"),
             );
         }
     }
     if config.scripts.variables.contains_key("KAFKA_JMX_PORT") && !config.scripts.variables.contains_key("JMX_PORT") {
-        warn(Concern::Other, "the JMX port of Kafka will be closed; to keep it, set the variable JMX_PORT".to_owned());
+        warn(Concern::Other, "Kafka's JMX port will be closed; to keep it open, set the variable JMX_PORT".to_owned());
     }
 
     let names = Vec::from_iter(config.listeners().into_keys());
@@ -333,10 +344,10 @@ fn warn_of_losses(changes: &mut ManifestChanges, pool: &FormerPool<'_>) {
     let options =
         String::from_iter(BTreeSet::from_iter(keys.filter(is_tls_option)).into_iter().flat_map(|key| [", ", key]));
     let super_users =
-        if config.has("super.users") { "; so is super.users, which is the setting superUsers" } else { "" };
-    let advice = "clients need a certificate, and an entry in the setting clients.allow";
+        if config.has("super.users") { "; super.users is also lost, so use the setting superUsers" } else { "" };
+    let advice = "clients need a certificate and an entry in the setting clients.allow";
     warn(
         Concern::Clients,
-        format!("its {listeners} are lost, with their logins{options} and keystores{super_users}; {advice}"),
+        format!("its {listeners} are lost, with their SASL credentials{options} and keystores{super_users}; {advice}"),
     );
 }

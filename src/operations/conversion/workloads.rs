@@ -52,8 +52,8 @@ fn annotation_refusal(object: &Value) -> Option<InjectionRefusal> {
     let pod = object.pointer("/spec/template")?;
     let found = [INJECT_ANNOTATION, CLUSTER_ANNOTATION].into_iter().find(|name| annotation(pod, name).is_some())?;
     let message = format!(
-        "the pods of {} have the annotation {found} already, and a second run would give them another cluster id; \
-         check this file with kraftlet inject --check, or convert the original one",
+        "the pods of {} already have the annotation {found}, and converting them again would give them a different \
+         cluster id; check this file with kraftlet inject --check, or convert the original file",
         object_name(object)
     );
     Some(InjectionRefusal::new(Reason::ManifestInvalid, message))
@@ -128,17 +128,20 @@ fn check_one_cluster(
 
     let message = if pools.is_empty() && !sets.is_empty() {
         format!(
-            "no StatefulSet is recognised as Kafka, and the manifests have {sets}; name Kafka's with --roles NAME=broker,controller, \
-             and add --kafka-version unless the tag of its image is Kafka's release"
+            "no StatefulSet is recognised as Kafka (found {sets}); select Kafka's StatefulSet with --roles \
+             NAME=broker,controller, and add --kafka-version unless its image tag is the Kafka version"
         )
     } else if pools.is_empty() {
-        format!("the manifests have no StatefulSet that runs Kafka; want one, or {NEW_MANIFESTS}")
+        format!("the manifests have no StatefulSet that runs Kafka; add one, or {NEW_MANIFESTS}")
     } else if namespaces.len() > 1 || cluster_ids.len() > 1 {
-        format!("{} differ in their namespaces or cluster ids; want a file for each cluster", names.join(", "))
+        format!("{} differ in their namespaces or cluster ids; use a separate file for each cluster", names.join(", "))
     } else if let Some((unknown, _)) = options.roles.iter().find(|(name, _)| !names.contains(&name.as_str())) {
-        format!("--roles names {unknown}; want one of {}", names.join(", "))
+        format!("--roles names {unknown}, expected one of {}", names.join(", "))
     } else if !pools.iter().any(|pool| pool.roles.is_controller()) || !pools.iter().any(|pool| pool.roles.is_broker()) {
-        format!("{} lacks brokers or controllers; want all StatefulSets of the cluster in the file", names.join(", "))
+        format!(
+            "{} lacks brokers or controllers; include all StatefulSets of the cluster in the file",
+            names.join(", ")
+        )
     } else {
         return Ok(());
     };
