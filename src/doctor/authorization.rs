@@ -34,11 +34,13 @@ async fn denied_request(pod: String, endpoint: Endpoint) -> Option<DoctorFinding
     }
     let principal = CheckedObject::of_pod(DoctorArea::Kafka, &pod, "principal");
     let finding = if endpoint.login.is_some() {
-        principal
-            .critical(Reason::AgentPrincipalDenied, "a controller denies the user of agent.sasl; want a super user")
+        principal.critical(
+            Reason::AgentPrincipalDenied,
+            "a controller denies the user of agent.sasl; make that user a super user",
+        )
     } else {
-        let cause = "a controller denies the principal that Kafka and its agent have on this node; want a super user, \
-                     because Kafka needs the ACL ClusterAction on the cluster too";
+        let cause = "a controller denies the principal that Kafka and its agent use on this node; make the principal a \
+                     super user, because Kafka also needs the ACL ClusterAction on the cluster";
         principal.critical(Reason::NodePrincipalDenied, cause)
     };
     Some(finding.with_evidence(error_chain(&error)).with_next(NextCommand::Explain))

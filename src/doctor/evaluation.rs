@@ -55,7 +55,7 @@ impl ClusterObservation<'_> {
         let release = local.inputs.cluster.kafka_version;
         report.all.extend(properties::logins(pod, release, &local.inputs.server_properties));
         if let Some(Err(warning)) = RetentionNote::of(local.inputs).map(|note| note.read()) {
-            let note = CheckedObject::of_pod(DoctorArea::Disk, pod, "note of the retention");
+            let note = CheckedObject::of_pod(DoctorArea::Disk, pod, "stored retention");
             report.all.push(note.warning(warning.reason, warning.message));
         }
         for stores in &local.stores {
@@ -66,7 +66,7 @@ impl ClusterObservation<'_> {
         if let Some((path, found)) = &local.engine_jar {
             report.add_check(engine::evaluate_jar(pod, path, found, self.release_jar.as_ref().ok()));
             if let Err(error) = &self.release_jar {
-                let cause = format!("not checked: whether it belongs to this kraftlet release: {error}");
+                let cause = format!("not checked: whether the jar belongs to this kraftlet release: {error}");
                 let jar = CheckedObject::of_pod(DoctorArea::Engine, pod, path.display());
                 report.all.push(jar.unknown(error.reason(), cause));
             }

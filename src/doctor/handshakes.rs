@@ -133,7 +133,7 @@ async fn handshake(
 }
 
 fn not_checked(client_pod: &str, listener: &str) -> DoctorFinding {
-    let cause = "no handshake was made, because the node has no certificate that kraftlet can use for it";
+    let cause = "no handshake was made, because the node has no certificate that kraftlet can use for the listener";
     CheckedObject::of_pod(DoctorArea::Kafka, client_pod, "handshakes")
         .unknown(Reason::ListenerNotChecked, cause)
         .with_evidence(format_args!("listener {listener}"))

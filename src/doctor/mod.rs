@@ -74,22 +74,23 @@ use crate::program::{CommandError, CommandOutput, Exit, OutputFormat};
   kraftlet doctor --all --settings cluster.yaml  # all nodes, if they run on this machine
   kraftlet doctor --output json | jq '.findings[0]'
 
-Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes first. \
-Nothing is written. The checks of a healthy cluster take about a second. If the quorum has no leader, or commits \
-nothing, they take as long as an election may take.
+Each finding has a cause, its evidence and a command that is safe to run. The most severe finding comes first. Nothing \
+is written. The checks of a healthy cluster take about a second. If the quorum has no leader or commits nothing, the \
+checks take as long as an election may take.
 
-If the mounted settings are invalid, those that the pod was started with are used. In an attached sidecar \
-(KRAFTLET_ATTACH), the node's properties are used. To find why a container has ended, run kubectl kraftlet doctor.
+If the mounted settings are invalid, the command uses the settings that the pod was started with. In an attached \
+sidecar (KRAFTLET_ATTACH), it uses the node's properties. To find out why a container has exited, run kubectl kraftlet \
+doctor.
 
-Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; \
-2 something could not be checked; 64 wrong settings or usage.")]
+Exit codes: 0 healthy, or only warnings; 1 there is a critical finding; 2 something could not be checked; 64 wrong \
+settings or usage.")]
 pub struct DoctorArgs {
     #[command(flatten)]
     inputs: InputArgs,
-    /// Check all nodes of the settings. They must run on this machine
+    /// Check all nodes in the settings. They must run on this machine
     #[arg(long, conflicts_with = "pod_name")]
     all: bool,
-    /// The jar with which the one that Kafka loads is compared. If the default file does not exist, the built-in jar is
+    /// The jar to compare with the engine jar that Kafka loads. If the default file does not exist, the built-in jar is
     /// used [default: /usr/share/kraftlet/ssl-engine.jar]
     #[arg(long, env = "KRAFTLET_ENGINE_JAR", value_name = "FILE")]
     engine_jar: Option<PathBuf>,
@@ -113,7 +114,7 @@ pub fn run(args: &DoctorArgs) -> Result<CommandOutput, CommandError> {
         agent.check_selection(&args.inputs, "doctor")?;
         let mut report = program::block_on(Exit::Undetermined, attached::check(&agent))?;
         if args.all {
-            let cause = "not checked: an attached sidecar has no list of them";
+            let cause = "not checked: an attached sidecar has no list of the other nodes";
             let others = CheckedObject::new(DoctorArea::Agent, "other nodes").unknown(Reason::HealthUnknown, cause);
             report.add_check([others.with_next(NextCommand::Doctor)]);
         }

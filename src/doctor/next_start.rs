@@ -39,10 +39,10 @@ pub(crate) fn read(args: &InputArgs) -> Result<NodeSettings, CommandError> {
             let settings = CheckedObject::of_pod(DoctorArea::Files, &inputs.node.pod.to_string(), "settings");
             let refusal = if needs_other_mounts || needs_variable {
                 let need = if needs_variable { "has a new variable" } else { "mounts a new file" };
-                let cause = format!("the next pod starts only if it {need}: {}", error.message());
+                let cause = format!("the next pod will start only if it {need}: {}", error.message());
                 settings.warning(Reason::SettingsRefused, cause)
             } else {
-                let cause = format!("this pod cannot start again with its present settings: {}", error.message());
+                let cause = format!("this pod cannot start again with its current settings: {}", error.message());
                 settings.critical(Reason::SettingsRefused, cause)
             };
             let refusal = refusal

@@ -89,8 +89,12 @@ pub(crate) fn unexplained_health(all: &[AgentReport], known: &[DoctorFinding], n
         let (health, causes) = snapshot.health_and_causes(now);
         let finding = match health {
             NodeHealth::Healthy | NodeHealth::HealthyWithWarnings => continue,
-            NodeHealth::Unknown => node.unknown(Reason::NodeNotObserved, "its agent has no complete observation of it"),
-            NodeHealth::Unhealthy => node.critical(Reason::HealthCheckFailed, "its agent reports it as not healthy"),
+            NodeHealth::Unknown => {
+                node.unknown(Reason::NodeNotObserved, "the agent has no complete observation of the node")
+            }
+            NodeHealth::Unhealthy => {
+                node.critical(Reason::HealthCheckFailed, "the agent reports the node as not healthy")
+            }
         };
         findings.push(finding.with_evidence_lines(causes).with_next(NextCommand::Status));
     }
@@ -129,7 +133,9 @@ pub(crate) fn refused_stops_note(all: &[AgentReport], known: &[DoctorFinding], n
         count if count == snapshots.len() => "one pod".to_owned(),
         _ => Vec::from_iter(sick.into_iter().take(MAX_SICK_PODS)).join(" or "),
     };
-    Some(BoundedText::new(format_args!("no {kind} may stop now; if only a restart of {pods} helps, see {STOP_ANYWAY}")))
+    Some(BoundedText::new(format_args!(
+        "no {kind} may stop now; if the only fix is to restart {pods}, see {STOP_ANYWAY}"
+    )))
 }
 
 fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
@@ -141,11 +147,11 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
     let mut findings = Vec::new();
     if let Some(node_id) = report.node_id.filter(|node_id| snapshot.node.node_id != *node_id) {
         let found = snapshot.node.node_id;
-        let cause = format!("the agent belongs to node {found}; the settings have node {node_id} here");
+        let cause = format!("the agent belongs to node {found}, but the settings assign node {node_id} to this pod");
         findings.push(agent.critical(Reason::AgentNodeIdMismatch, cause).with_next(NextCommand::Explain));
     }
     if snapshot.agent.version.as_str() != VERSION {
-        let cause = format!("the agent is kraftlet {}; this is kraftlet {VERSION}", snapshot.agent.version);
+        let cause = format!("the agent is kraftlet {}, but this command is kraftlet {VERSION}", snapshot.agent.version);
         findings.push(agent.warning(Reason::AgentVersionMismatch, cause).with_next(NextCommand::Status));
     }
     if let Err(error @ AgentError::Refused { status: 503, .. }) = &report.liveness {
@@ -160,7 +166,7 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
     });
     let expired: Vec<String> = expired.collect();
     if !expired.is_empty() {
-        let found = agent.critical(Reason::LeafExpired, "the agent reports channels with an expired leaf");
+        let found = agent.critical(Reason::LeafExpired, "the agent reports channels with an expired certificate");
         findings.push(found.with_evidence_lines(expired).with_next(NextCommand::Status));
     }
     findings
@@ -170,7 +176,7 @@ fn slow_broker(pod: &str, snapshot: &Snapshot) -> Option<DoctorFinding> {
     let broker = snapshot.broker.as_ref().filter(|broker| broker.status.may_serve())?;
     let times = broker.response_times.filter(|times| times.is_slow())?;
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka");
-    let found = kafka.warning(Reason::KafkaSlow, format_args!("it is slow: {times}; check its load, CPU and disks"));
+    let found = kafka.warning(Reason::KafkaSlow, format_args!("Kafka is slow: {times}; check its load, CPU and disks"));
     Some(found.with_next(NextCommand::Status))
 }
 
@@ -196,7 +202,7 @@ fn evaluate_query_error(agent: &CheckedObject, error: &AgentError) -> DoctorFind
         | AgentError::NotAuthenticated { .. }
         | AgentError::Refused { .. }
         | AgentError::Unreadable { .. } => {
-            let cause = "the response is not from a kraftlet agent, or from one of another release";
+            let cause = "the response is not from a kraftlet agent, or is from an agent of a different release";
             return agent.unknown(Reason::AgentResponseInvalid, cause).with_evidence(error_chain(error));
         }
     };

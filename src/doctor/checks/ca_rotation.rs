@@ -24,9 +24,9 @@ fn ca_rotation(certificate: &CertificateSnapshot) -> Option<DoctorFinding> {
         return None;
     }
     let cause = "a rotation is in progress, or was interrupted; without kubectl kraftlet rotate-ca, the signer \
-                 completes it in its own time, and does not wait for clients";
+                 completes it on its own schedule, and does not wait for clients";
     let found = CheckedObject::new(DoctorArea::Certificates, "CA").warning(Reason::CaRotationUnfinished, cause);
-    let evidence = format!("nodes have a leaf of {}, and also trust {}", issuer.subject, other.subject);
+    let evidence = format!("nodes have a certificate issued by {}, and also trust {}", issuer.subject, other.subject);
     Some(found.with_evidence(evidence).with_next(NextCommand::RotateCa))
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn check_changed_nodes(
         } else {
             continue;
         };
-        let cause = format!("the node is down after a change of {change}; do not restart the other nodes");
+        let cause = format!("the node is down after a change to {change}; do not restart the other nodes");
         let changed = CheckedObject::of_pod(DoctorArea::Kafka, pod, "node")
             .critical(Reason::NodeDownAfterChange, cause)
             .with_evidence(format_args!("still without the change: {others}"))

@@ -46,10 +46,14 @@ pub(crate) fn evaluate(pod: &str, leader: &str, sample: &ClockSample) -> Option<
     let severity = if at_least >= HARMFUL_DIFFERENCE { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
     let seconds = difference.as_secs_f64();
     let cause = format!(
-        "the clock is {seconds:.1} s {direction} that of the leader, {leader}; certificates are verified with it"
+        "the clock is {seconds:.1} s {direction} the clock of the leader, {leader}; this affects the validation of \
+         certificates"
     );
     let (own_at, leader_at, tolerance_ms) = (rfc3339(middle), rfc3339(sample.leader_at), tolerance.as_millis());
-    let evidence = format!("this clock was at {own_at:.3}, the leader's at {leader_at:.3}, within {tolerance_ms} ms");
+    let evidence = format!(
+        "this clock showed {own_at:.3} when the leader's clock showed {leader_at:.3}, measured to within \
+         {tolerance_ms} ms"
+    );
     let clock = CheckedObject::of_pod(DoctorArea::Clock, pod, "clock");
     Some(
         clock
@@ -86,19 +90,26 @@ mod tests {
         check(
             2,
             100_006_001,
-            cause("the clock is 6.0 s behind that of the leader, demo-1; certificates are verified with it"),
+            cause(
+                "the clock is 6.0 s behind the clock of the leader, demo-1; this affects the validation of \
+                 certificates",
+            ),
         );
         check(
             2,
             99_994_001,
-            cause("the clock is 6.0 s ahead of that of the leader, demo-1; certificates are verified with it"),
+            cause(
+                "the clock is 6.0 s ahead of the clock of the leader, demo-1; this affects the validation of \
+                 certificates",
+            ),
         );
         check(
             2,
             100_600_001,
             Some((
                 DoctorSeverity::Critical,
-                "the clock is 600.0 s behind that of the leader, demo-1; certificates are verified with it",
+                "the clock is 600.0 s behind the clock of the leader, demo-1; this affects the validation of \
+                 certificates",
             )),
         );
     }

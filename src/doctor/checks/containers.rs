@@ -69,7 +69,7 @@ pub fn container_faults(pod: &ClusterPod, now: SystemTime) -> Vec<ContainerFault
 pub fn ipv6_disabled(pod: &ClusterPod) -> Option<DoctorFinding> {
     let option = "-Djava.net.preferIPv4Stack=true";
     let variable = pod.kafka_variable_with(option).filter(|_| pod.has_only_ipv6() && !pod.is_ready())?;
-    let cause = format!("its pod has only IPv6, which {option} turns off; remove that option from {variable}");
+    let cause = format!("the pod has only IPv6, which {option} turns off; remove that option from {variable}");
     let found = CheckedObject::of_pod(DoctorArea::Network, pod.name(), "Kafka").critical(Reason::Ipv6Disabled, cause);
     Some(found.with_next(NextCommand::Describe))
 }
@@ -173,7 +173,7 @@ fn init_failure(init: &CheckedObject, exit: &ContainerExit, log: &ContainerLog) 
 
 fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &ContainerLog) -> DoctorFinding {
     if exit.is_oom_killed() {
-        let cause = "the kernel has killed Kafka (OOMKilled): its container needs more memory than its limit or its \
+        let cause = "the kernel has killed Kafka (OOMKilled): the container needs more memory than its limit or the \
                      machine allows; the limit must be well above the heap (-Xmx)";
         return kafka.critical(Reason::KafkaOomKilled, cause);
     }
@@ -186,11 +186,11 @@ fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &Contai
         let cause = if code == SIGKILL_EXIT_CODE {
             "Kafka was killed with SIGKILL; the Events of its pod show whether a probe has failed".to_owned()
         } else {
-            format!("Kafka has ended with exit code {code}")
+            format!("Kafka has exited with code {code}")
         };
         let found = kafka.critical(Reason::KafkaEnded, cause).with_evidence_lines(last_words(exit, log));
         if log.as_ref().is_ok_and(|log| kafka_log::has_unknown_format(log)) {
-            return found.with_evidence(format_args!("not checked: its log: {}", kafka_log::UNKNOWN_FORMAT));
+            return found.with_evidence(format_args!("not checked: Kafka's log: {}", kafka_log::UNKNOWN_FORMAT));
         }
         return found;
     };
@@ -198,7 +198,7 @@ fn evaluate_kafka_exit(kafka: &CheckedObject, exit: &ContainerExit, log: &Contai
     let finding = if is_fatal {
         kafka.critical(reason, format_args!("{}: {root_cause}", describe_kind(reason)))
     } else {
-        let cause = format!("Kafka has ended with exit code {code}; its last error may be the cause: {root_cause}");
+        let cause = format!("Kafka has exited with code {code}; its last error may be the cause: {root_cause}");
         kafka.critical(Reason::KafkaEnded, cause)
     };
     // The exceptions that are nearest to the root cause name the file or the port.
@@ -218,22 +218,22 @@ fn describe_kind(reason: Reason) -> &'static str {
     match reason {
         Reason::KafkaOutOfMemory => "Kafka has run out of memory",
         Reason::KafkaOutOfFileDescriptors => "Kafka has run out of file descriptors",
-        Reason::KafkaPortInUse => "Kafka has ended because another process uses one of its ports",
-        Reason::KafkaClassNotFound => "Kafka has ended because a class is not on its class path",
-        Reason::KafkaStoreUnreadable => "Kafka has ended because it cannot read a keystore or truststore",
-        Reason::KafkaDiskFailed => "Kafka has ended because it cannot use a log directory",
-        Reason::KafkaConfigurationInvalid => "Kafka has ended because it rejects its properties",
+        Reason::KafkaPortInUse => "Kafka has exited because another process uses one of its ports",
+        Reason::KafkaClassNotFound => "Kafka has exited because a class is not on its class path",
+        Reason::KafkaStoreUnreadable => "Kafka has exited because it cannot read a keystore or truststore",
+        Reason::KafkaDiskFailed => "Kafka has exited because it cannot use a log directory",
+        Reason::KafkaConfigurationInvalid => "Kafka has exited because it rejects its properties",
         Reason::OAuthProviderUnreachable => {
-            "Kafka has ended because it cannot fetch the OAuth provider's keys from sasl.oauthbearer.jwks.endpoint.url"
+            "Kafka has exited because it cannot fetch the OAuth provider's keys from sasl.oauthbearer.jwks.endpoint.url"
         }
         Reason::NodePrincipalDenied => {
             "the controllers deny this node, whose principal must be a super user or have the ACL ClusterAction on the \
              cluster"
         }
         Reason::LoginRejected => {
-            "Kafka cannot log in at the other nodes: its SASL user or password differs from theirs"
+            "Kafka cannot log in to the other nodes: its SASL user or password differs from theirs"
         }
-        _ => "Kafka has ended with a fatal error",
+        _ => "Kafka has exited with a fatal error",
     }
 }
 
@@ -243,7 +243,7 @@ fn describe_kraftlet_exit(exit: &ContainerExit, log: &ContainerLog) -> String {
         return "exceeded its memory limit (OOMKilled)".to_owned();
     }
     let last_words = last_words(exit, log).map(|words| format!(": {words}")).unwrap_or_default();
-    format!("ended with exit code {}{last_words}", exit.exit_code)
+    format!("exited with code {}{last_words}", exit.exit_code)
 }
 
 /// The termination message, or else the last line of the log.
@@ -259,8 +259,8 @@ fn history(pod: &str, exit: &ContainerExit) -> String {
     let ContainerExit { container, exit_code, .. } = exit;
     let time = exit.ended_at.map(|ended_at| format!(" at {:.0}", rfc3339(ended_at))).unwrap_or_default();
     let restarts = pluralize(usize::try_from(exit.restart_count).unwrap_or(usize::MAX), "restart");
-    let state = if exit.sequel == ExitSequel::Running { "it runs again" } else { "it does not run" };
-    format!("container {container} of {pod} ended{time} with exit code {exit_code}; after {restarts}, {state}")
+    let state = if exit.sequel == ExitSequel::Running { "it is running again" } else { "it is not running" };
+    format!("container {container} of {pod} exited{time} with code {exit_code}; after {restarts}, {state}")
 }
 
 /// The principals of a node on listeners without SASL and without mapping rules.

@@ -32,8 +32,8 @@ const MAX_RESOURCE_CHARS: usize = 249;
 /// A part of Kafka's cause, and the text of the note. A client chooses the rest of the first cause, so none is quoted.
 const LOGIN_CAUSES: [(&str, &str); 4] = [
     ("Unsupported SASL mechanism", "the listener does not offer the client's SASL mechanism"),
-    ("SASL mechanism SCRAM", "the SCRAM user does not exist, or has another password"),
-    ("Invalid username or password", "the PLAIN user does not exist, or has another password"),
+    ("SASL mechanism SCRAM", "the SCRAM user does not exist, or has a different password"),
+    ("Invalid username or password", "the PLAIN user does not exist, or has a different password"),
     ("invalid_token", "the OAuth token is invalid"),
 ];
 
@@ -60,7 +60,7 @@ pub fn denial_notes(mut denials: Vec<LoggedDenial>) -> Vec<BoundedText> {
         let named = Vec::from_iter(once(resource.as_str()).chain(others.by_ref().take(MAX_RESOURCES - 1))).join(", ");
         let more = if others.len() == 0 { String::new() } else { format!(" and {} more", others.len()) };
         notes.push(BoundedText::new(format_args!(
-            "Kafka has denied {request} {named:.MAX_RESOURCE_CHARS$}{more}, last {} ago; {remedy}",
+            "Kafka has denied {request} {named:.MAX_RESOURCE_CHARS$}{more}, most recently {} ago; {remedy}",
             span(age)
         )));
     }
@@ -100,7 +100,7 @@ fn parse_request(line: &str, age: Duration) -> Option<LoggedDenial> {
     let is_topic_missing = operation == "CREATE" && rest.starts_with("Metadata ");
     let remedy = match permitting_key(kind, operation) {
         _ if is_topic_missing => "the topic does not exist, so declare it in topics".to_owned(),
-        _ if rest.contains("permissionType=DENY") => "an ACL with DENY forbids it".to_owned(),
+        _ if rest.contains("permissionType=DENY") => "a DENY ACL forbids it".to_owned(),
         Some(key) => format!("{key} in clients.allow would permit it"),
         None => "no key of clients.allow permits it".to_owned(),
     };
@@ -163,12 +163,12 @@ mod tests {
                 5,
                 "transactionalIds in clients.allow would permit it",
             ),
-            ("User:c READ on Topic a", 10, "an ACL with DENY forbids it"),
+            ("User:c READ on Topic a", 10, "a DENY ACL forbids it"),
             ("User:c ALTER on Cluster kafka-cluster", 20, "no key of clients.allow permits it"),
             ("User:CN=a b WRITE on Topic b, a", 30, "produce in clients.allow would permit it"),
         ];
         let note = |(what, age, remedy)| {
-            format!("Kafka has denied {what}, last {} ago; {remedy}", span(Duration::from_secs(age)))
+            format!("Kafka has denied {what}, most recently {} ago; {remedy}", span(Duration::from_secs(age)))
         };
         assert_eq!(found, want.map(note));
     }
@@ -198,14 +198,17 @@ mod tests {
             failed_login(6, "/10.0.0.7", "a plug-in's text with password=secret"),
         ]);
         let want = [
-            ("fe80::7, 10.0.0.2", 1, "the SCRAM user does not exist, or has another password"),
-            ("10.0.0.3", 2, "the PLAIN user does not exist, or has another password"),
+            ("fe80::7, 10.0.0.2", 1, "the SCRAM user does not exist, or has a different password"),
+            ("10.0.0.3", 2, "the PLAIN user does not exist, or has a different password"),
             ("10.0.0.4", 3, "the OAuth token is invalid"),
             ("10.0.0.5, 10.0.0.6", 4, "the listener does not offer the client's SASL mechanism"),
             ("10.0.0.7", 6, "Kafka's log has the cause"),
         ];
         let note = |(addresses, age, cause)| {
-            format!("Kafka has denied a login from {addresses}, last {} ago; {cause}", span(Duration::from_secs(age)))
+            format!(
+                "Kafka has denied a login from {addresses}, most recently {} ago; {cause}",
+                span(Duration::from_secs(age))
+            )
         };
         assert_eq!(found, want.map(note));
     }

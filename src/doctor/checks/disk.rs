@@ -55,7 +55,7 @@ fn evaluate_log_dir(log_dir: &CheckedObject, mut check: StorageCheck<'_>, dir: &
             vec![log_dir.critical(Reason::LogDirNotFormatted, cause)]
         }
         Some(LogDirStatus::Failing(error)) => {
-            vec![log_dir.critical(Reason::LogDirFailing, format!("the disk fails: {error}"))]
+            vec![log_dir.critical(Reason::LogDirFailing, format!("the disk is failing: {error}"))]
         }
         Some(LogDirStatus::Formatted(_)) | None => {
             // The doctor may run with other permissions than Kafka.
@@ -77,12 +77,12 @@ fn evaluate_free_space(log_dir: &CheckedObject, access: &DirectoryAccess, is_rea
         let cause = format!("the disk is full: {free} free; the next segment needs {}", mebibytes(MIN_FREE_BYTES));
         findings.push(log_dir.critical(Reason::DiskFull, cause));
     } else if access.free_bytes < LOW_FREE_BYTES {
-        let cause = format!("the disk is nearly full: {free} free; want {}", mebibytes(LOW_FREE_BYTES));
+        let cause = format!("the disk is nearly full: {free} free, expected at least {}", mebibytes(LOW_FREE_BYTES));
         findings.push(log_dir.warning(Reason::LogDirNearlyFull, cause));
     }
     if let Some(files) = access.free_files.filter(|files| *files < MIN_FREE_INODES) {
         let severity = if files == 0 { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
-        let cause = format!("the file system has {files} free inodes; want {MIN_FREE_INODES}");
+        let cause = format!("the file system has {files} free inodes, expected at least {MIN_FREE_INODES}");
         findings.push(log_dir.finding(severity, Reason::DiskInodesLow, cause));
     }
     findings

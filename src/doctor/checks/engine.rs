@@ -29,7 +29,7 @@ pub(crate) fn evaluate_jar(
             jar.unknown(Reason::EngineJarUnreadable, format_args!("the engine's jar cannot be read: {message}"))
         }
         CheckedFile::Present { content, .. } if image.is_some_and(|image| image != content) => {
-            let cause = "the engine's jar belongs to another kraftlet release: a restart of the pod is pending";
+            let cause = "the engine's jar belongs to a different kraftlet release: a restart of the pod is pending";
             jar.warning(Reason::EngineJarMismatch, cause)
         }
         CheckedFile::Present { .. } => return None,
@@ -48,8 +48,8 @@ pub(crate) fn evaluate_loaded(
         _ if installed.is_empty() => return Vec::new(),
         Ok(Some(states)) => states,
         Ok(None) => {
-            let cause = "Kafka is running without a report of its engines: the jar is not on the class path, or Kafka \
-                         cannot write there";
+            let cause = "Kafka is running, but its engines have written no report: the jar is not on the class path, \
+                         or Kafka cannot write the report";
             return vec![all_engines.critical(Reason::EngineReportMissing, cause).with_next(NextCommand::Explain)];
         }
         Err(error) => {
@@ -62,7 +62,7 @@ pub(crate) fn evaluate_loaded(
         let engine = CheckedObject::of_pod(DoctorArea::Engine, pod, format_args!("engine of listener {listener}"));
         let states: Vec<_> = states.iter().filter(|state| state.listener.eq_ignore_ascii_case(listener)).collect();
         if states.is_empty() {
-            let cause = "Kafka is running, but this engine has not reported since the start";
+            let cause = "Kafka is running, but this engine has not reported since Kafka started";
             findings.push(engine.critical(Reason::EngineReportMissing, cause).with_next(NextCommand::Status));
         }
         for state in states.into_iter().filter(|state| !state.has_loaded(bundle)) {
@@ -70,13 +70,17 @@ pub(crate) fn evaluate_loaded(
             let (at, leaf) = (rfc3339(state.at), bundle.leaf().fingerprint().short());
             let found = match &state.error {
                 Some(error) => {
-                    let cause = format!("it rejects the installed files and keeps its old ones: {error}");
+                    let cause =
+                        format!("the engine rejects the installed files and keeps using the old files: {error}");
                     engine.critical(Reason::EngineStoresRejected, cause)
                 }
-                None => engine
-                    .warning(Reason::EngineStoresOutdated, "it has not loaded the installed leaf and trust anchors"),
+                None => engine.warning(
+                    Reason::EngineStoresOutdated,
+                    "the engine has not loaded the installed certificate and trust anchors",
+                ),
             };
-            let evidence = format!("it loaded leaf {loaded} at {at:.0}; leaf {leaf} is installed");
+            let evidence =
+                format!("the engine loaded certificate {loaded} at {at:.0}; certificate {leaf} is installed");
             findings.push(found.with_evidence(evidence).with_next(NextCommand::Renew));
         }
     }

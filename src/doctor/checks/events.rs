@@ -26,7 +26,7 @@ pub fn evicted_by_kubelet(pod: &str, events: &[Value]) -> Option<DoctorFinding> 
     let evictions = events.iter().filter(is_own).filter(|event| text(event, "reason") == Some("Evicted"));
     // The descheduler and autoscalers use that reason too, with the type Normal.
     let quote = quote_newest(evictions.filter(|event| text(event, "type") == Some("Warning")))?;
-    let cause = "the kubelet has evicted a pod of this node, without a check that it could stop";
+    let cause = "the kubelet has evicted a pod of this node without checking that it was safe to stop";
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "pod").warning(Reason::PodEvicted, cause);
     Some(found.with_evidence(format_args!("{pod}: {quote}")).with_next(NextCommand::Events))
 }

@@ -8,11 +8,11 @@ use crate::health::Snapshot;
 pub fn check_unmarked_cluster(has_own_id: bool, snapshots: &[&Snapshot]) -> Option<DoctorFinding> {
     let has_leader = |snapshot: &&Snapshot| snapshot.quorum.as_ref().is_some_and(|quorum| quorum.leader.is_some());
     let cause = if has_own_id {
-        "the cluster has a leader, but neither the settings nor the webhook's record mark it as formed, so no pod could \
-         start again; set formed: true in the settings"
+        "the cluster has a leader, but neither the settings nor the webhook's stored state mark it as formed, so no \
+         pod would be able to start again; set formed: true in the settings"
     } else {
         "the cluster has a leader, but the webhook has not marked it as formed, so after a stop of all nodes one empty \
-         disk could erase all replicas; let the webhook reach the agents"
+         disk could erase all replicas; make sure that the webhook can reach the agents"
     };
     let settings = CheckedObject::new(DoctorArea::Quorum, "settings");
     snapshots.iter().any(has_leader).then(|| settings.warning(Reason::ClusterNotMarkedFormed, cause))

@@ -35,7 +35,7 @@ pub fn check_heap(pod: &ClusterPod, set: Option<&Value>) -> Option<DoctorFinding
             let first_limit = quantity_bytes(kafka.pointer("/resources/limits/memory")?.as_str()?)?;
             (
                 first_limit * percent / 100.0,
-                "if Kafka has started with the memory limit of its StatefulSet, ",
+                "if Kafka was started with the memory limit of its StatefulSet, ",
                 NextCommand::RestartPod,
             )
         }
@@ -45,7 +45,8 @@ pub fn check_heap(pod: &ClusterPod, set: Option<&Value>) -> Option<DoctorFinding
     let heap = heap / MIB;
     let limit = limit / MIB;
     let cause = format!(
-        "{basis}its heap may grow to {heap:.0} MiB, but its memory limit is {limit:.0} MiB, so it is killed when the heap fills"
+        "{basis}the heap may grow to {heap:.0} MiB, but the container's memory limit is {limit:.0} MiB, so Kafka will \
+         be killed when the heap fills"
     );
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "Kafka");
     (!does_fit).then(|| kafka.warning(Reason::HeapExceedsLimit, cause).with_next(next))

@@ -33,7 +33,7 @@ fn object(name: impl std::fmt::Display) -> CheckedObject {
 pub fn check_kubernetes_version(version: &Value) -> Option<DoctorFinding> {
     let minor = text(version, "minor").unwrap_or_default().trim_end_matches(|char: char| !char.is_ascii_digit());
     let (kubernetes, found) = (object("Kubernetes"), text(version, "gitVersion").unwrap_or("unknown"));
-    let cause = format!("its version is {found}; want 1.{MIN_KUBERNETES_MINOR} or newer");
+    let cause = format!("the Kubernetes version is {found}, expected 1.{MIN_KUBERNETES_MINOR} or newer");
     match minor.parse::<u32>() {
         Ok(minor) => (minor < MIN_KUBERNETES_MINOR).then(|| kubernetes.critical(Reason::KubernetesUnsupported, cause)),
         Err(_) => Some(kubernetes.unknown(Reason::KubernetesUnsupported, cause)),
@@ -42,24 +42,29 @@ pub fn check_kubernetes_version(version: &Value) -> Option<DoctorFinding> {
 
 /// The finding before an installation if there is one already.
 pub fn installation_exists() -> DoctorFinding {
-    object("kraftlet")
-        .warning(Reason::InstallationExists, "it is installed; another installation would replace this one")
+    object("kraftlet").warning(
+        Reason::InstallationExists,
+        "kraftlet is already installed; another installation would replace this one",
+    )
 }
 
 pub fn installation_missing(configuration: &str) -> DoctorFinding {
-    let cause = format!("it is not installed: there is no MutatingWebhookConfiguration {configuration}");
+    let cause = format!("kraftlet is not installed: there is no MutatingWebhookConfiguration {configuration}");
     object("kraftlet").critical(Reason::InstallationIncomplete, cause)
 }
 
 pub fn signer_missing() -> DoctorFinding {
-    let cause = "it is not installed, so no certificate is renewed and no new pod starts; install kraftlet again";
+    let cause =
+        "the signer is not installed, so no certificate is renewed and no new pod starts; install kraftlet again";
     object("signer").critical(Reason::InstallationIncomplete, cause)
 }
 
 /// `review` is the SelfSubjectAccessReview for creating `resource`.
 pub fn check_permission(resource: &str, review: &Value) -> Option<DoctorFinding> {
-    let finding =
-        object(resource).critical(Reason::PermissionMissing, "the installation creates them, but you may not");
+    let finding = object(resource).critical(
+        Reason::PermissionMissing,
+        "the installation creates these objects, but you do not have permission to create them",
+    );
     (review.pointer("/status/allowed") != Some(&Value::Bool(true))).then_some(finding)
 }
 
@@ -69,14 +74,15 @@ pub fn check_webhook(namespace: &str, response: ApiResult<Value>) -> Option<Doct
     let webhook = object("webhook");
     Some(match response {
         Ok(_) => {
-            let cause = format!("the API server has not called it for invalid settings in namespace {namespace}");
+            let cause =
+                format!("the API server has not called the webhook for invalid settings in namespace {namespace}");
             webhook.critical(Reason::InstallationIncomplete, cause)
         }
         Err(ApiError::Rejected { message, .. }) if message.contains("denied the request: kraftlet: ") => return None,
         Err(ApiError::Rejected { message, .. })
             if message.contains(r#"failed calling webhook "settings.kraftlet.dev""#) =>
         {
-            let finding = webhook.critical(Reason::WebhookUnreachable, "the API server cannot call it");
+            let finding = webhook.critical(Reason::WebhookUnreachable, "the API server cannot call the webhook");
             finding.with_evidence(message).with_next(NextCommand::Events)
         }
         Err(error) => webhook.unknown(error.reason(), error_chain(&error)),
@@ -91,7 +97,7 @@ pub fn check_replicas(deployment: &Value, pods: &[ClusterPod]) -> Option<DoctorF
     let conditions = list(deployment.get("status"), "conditions").iter();
     let failed = conditions.filter(|one| text(one, "status") == Some("False") || text(one, "type") == Some(FAILURE));
     let cause = if deployment.pointer("/spec/replicas") == Some(&Value::from(0)) {
-        "it is scaled to 0 replicas".to_owned()
+        "the Deployment is scaled to 0 replicas".to_owned()
     } else {
         format!("{available} of {wanted} replicas are available")
     };
@@ -132,7 +138,8 @@ pub fn check_agent_versions<'a>(image: &str, pods: impl Iterator<Item = &'a Clus
         Some(format!("{} in namespace {}: {found}", pod.name(), pod.metadata.namespace))
     };
     let outdated: Vec<String> = pods.filter_map(describe).collect();
-    let cause = format!("the webhook injects {image}, but pods have other images; want kubectl kraftlet restart");
+    let cause =
+        format!("the webhook injects {image}, but some pods have different images; run kubectl kraftlet restart");
     let finding = object("agents").warning(Reason::AgentsOutdated, cause);
     (!outdated.is_empty()).then(|| finding.with_evidence_lines(outdated))
 }
@@ -155,7 +162,7 @@ pub fn check_ca_bundles(configuration: &Value, now: SystemTime) -> Vec<DoctorFin
 /// `config_map` has the CA with which pods verify the signer; it is null if it does not exist.
 pub fn check_signer_ca(config_map: &Value, now: SystemTime) -> Option<DoctorFinding> {
     let pem = config_map.pointer("/data/ca.crt").and_then(Value::as_str).unwrap_or_default();
-    let cause = "it has published no CA that is valid now, so pods cannot verify it";
+    let cause = "the signer has published no CA that is valid now, so pods cannot verify the signer";
     let finding = match last_valid_ca(pem.as_bytes(), now) {
         Some(ca) => ending_ca(&object("signer"), &ca, "kraftletsignercaexpiressoon", now)?,
         None => object("signer").critical(Reason::SignerCaMissing, cause),
@@ -170,15 +177,16 @@ pub fn check_signer_leader(lease: &Value, now: SystemTime) -> Option<DoctorFindi
         |cause: &str| signer.critical(Reason::SignerLeaderMissing, cause).with_next(NextCommand::Log(SIGNER));
     let renewed_at = field("renewTime").and_then(parse_time);
     let Some((leader, renewed_at)) = field("holderIdentity").filter(|name| !name.is_empty()).zip(renewed_at) else {
-        return Some(no_leader("no replica is the leader, so none issues certificates"));
+        return Some(no_leader("no replica is the leader, so no certificates are issued"));
     };
     match now.duration_since(renewed_at) {
         Ok(age) if age > MAX_LEASE_AGE => {
-            let cause = format!("{leader} renewed its Lease {} s ago, or its clock is behind", age.as_secs());
+            let cause = format!("{leader} last renewed its Lease {} s ago, or its clock is behind", age.as_secs());
             Some(no_leader(&cause))
         }
         Err(ahead) if ahead.duration() > MAX_LEASE_AGE => {
-            let cause = format!("the clock of {leader} is {} s ahead of the API server's", ahead.duration().as_secs());
+            let cause =
+                format!("the clock of {leader} is {} s ahead of the API server's clock", ahead.duration().as_secs());
             Some(signer.warning(Reason::ClockNotSynchronized, cause))
         }
         Ok(_) | Err(_) => None,
@@ -192,6 +200,6 @@ fn last_valid_ca(pem: &[u8], now: SystemTime) -> Option<Certificate> {
 
 fn ending_ca(server: &CheckedObject, ca: &Certificate, runbook: &str, now: SystemTime) -> Option<DoctorFinding> {
     let end = pki::timestamp(ca.not_after());
-    let cause = format!("its CA {} expires at {end}; replace it: docs/runbooks.md#{runbook}", ca.subject());
+    let cause = format!("the CA {} expires at {end}; replace it: docs/runbooks.md#{runbook}", ca.subject());
     (pki::expiry_warning_at(ca) <= now).then(|| server.warning(Reason::CertificateExpiresSoon, cause))
 }

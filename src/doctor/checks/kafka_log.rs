@@ -29,7 +29,7 @@ pub(super) struct ErrorEntry<'a> {
     is_fatal: bool,
 }
 
-pub(super) const UNKNOWN_FORMAT: &str = "it has a format that doctor cannot read, such as JSON";
+pub(super) const UNKNOWN_FORMAT: &str = "the log has a format that doctor cannot read, such as JSON";
 
 /// The kinds of errors with their texts. An earlier kind may cause a later one: without file descriptors, no store
 /// and no class can be read.

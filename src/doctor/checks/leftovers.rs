@@ -18,7 +18,8 @@ pub fn remaining_override(set: &StatefulSet, flags: &str) -> Option<DoctorFindin
     }
 
     let cause = format!(
-        "the webhook does not check {accepted} for it; to end that: `kubectl annotate statefulset {name}{flags} {ACCEPT_ANNOTATION}-`"
+        "the webhook does not check {accepted} for this StatefulSet; to remove this override, run `kubectl annotate \
+         statefulset {name}{flags} {ACCEPT_ANNOTATION}-`"
     );
     let object = CheckedObject::new(DoctorArea::Kafka, format!("StatefulSet {name}"));
     Some(object.warning(Reason::GuardOverridden, cause).with_next(NextCommand::Status))
@@ -32,7 +33,8 @@ pub fn claim_not_grown(claim: &Value) -> Option<DoctorFinding> {
     }
 
     let messages = list(claim.get("status"), "conditions").iter().filter_map(|condition| text(condition, "message"));
-    let object = CheckedObject::new(DoctorArea::Disk, format!("claim {}", object_name(claim)));
-    let found = object.warning(Reason::DisksNotEnlarged, format!("it requests {requested}, and has only {capacity}"));
+    let object = CheckedObject::new(DoctorArea::Disk, format!("PVC {}", object_name(claim)));
+    let found =
+        object.warning(Reason::DisksNotEnlarged, format!("the PVC requests {requested}, but has only {capacity}"));
     Some(found.with_evidence_lines(messages).with_next(NextCommand::Status))
 }

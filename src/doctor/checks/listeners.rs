@@ -93,8 +93,11 @@ fn failure(one: &HandshakeResult, now: SystemTime) -> Option<HandshakeFinding<'_
         HandshakeOutcome::Succeeded => {
             let presented = one.observation.presented.first()?;
             let installed = one.installed_leaf.filter(|installed| installed != presented)?;
-            let message =
-                format!("it presents leaf {}, but leaf {} is installed", presented.short(), installed.short());
+            let message = format!(
+                "the listener presents certificate {}, but certificate {} is installed",
+                presented.short(),
+                installed.short()
+            );
             return Some((one, ListenerFinding::OldLeafPresented, message));
         }
     };
@@ -130,7 +133,7 @@ fn group_finding(
     let is_whole_node = !is_client_fault && names == of_pod;
     let subject = match (is_client_fault, is_whole_node) {
         (true, _) if kind == ListenerFinding::LeafInvalid => "truststore".to_owned(),
-        (true, _) => "leaf".to_owned(),
+        (true, _) => "certificate".to_owned(),
         (false, true) => "Kafka".to_owned(),
         (false, false) if names.len() == 1 => format!("listener {}", join_names(&names)),
         (false, false) => format!("listeners {}", join_names(&names)),
@@ -149,38 +152,44 @@ impl ListenerFinding {
             Self::ConnectionRefused if is_whole_node => {
                 (Reason::KafkaNotRunning, "Kafka is not running: all its listeners refuse connections")
             }
-            Self::ConnectionRefused => {
-                (Reason::ListenerUnreachable, "the listener refuses connections, but others of the node accept them")
-            }
+            Self::ConnectionRefused => (
+                Reason::ListenerUnreachable,
+                "the listener refuses connections, but the node's other listeners accept them",
+            ),
             Self::NoResponse if is_whole_node => (
                 Reason::KafkaNotResponding,
                 "Kafka does not respond on any listener: the process hangs, or the network drops its packets",
             ),
-            Self::NoResponse => {
-                (Reason::ListenerNotResponding, "the listener does not respond in time, but others of the node do")
-            }
+            Self::NoResponse => (
+                Reason::ListenerNotResponding,
+                "the listener does not respond in time, but the node's other listeners do",
+            ),
             Self::Unreachable => (Reason::ListenerUnreachable, "the listener is unreachable, or closes the connection"),
             Self::NoLeafPresented => (
                 Reason::LeafNotPresented,
-                "the listener aborts the handshake without presenting a leaf: it has no usable certificate",
+                "the listener aborts the handshake without presenting a certificate: it has no usable certificate",
             ),
-            Self::LeafExpired => (Reason::LeafExpired, "the presented leaf has expired"),
+            Self::LeafExpired => (Reason::LeafExpired, "the presented certificate has expired"),
             Self::LeafNotYetValid => (
                 Reason::LeafNotYetValid,
-                "the presented leaf is not valid yet: this machine's clock is behind, or the issuer's is ahead",
+                "the presented certificate is not valid yet: this machine's clock is behind, or the issuer's clock is \
+                 ahead",
             ),
-            Self::LeafInvalid if !is_client_fault => {
-                (Reason::LeafInvalid, "the presented leaf is not valid, or the truststore of the client lacks its CA")
-            }
+            Self::LeafInvalid if !is_client_fault => (
+                Reason::LeafInvalid,
+                "the presented certificate is not valid, or the truststore of the client lacks its CA",
+            ),
             Self::ClientRejected if is_client_fault => {
-                (Reason::LeafRejected, "its peers reject the leaf that it presents as a client")
+                (Reason::LeafRejected, "the other nodes reject the certificate that this node presents as a client")
             }
-            Self::LeafInvalid | Self::ClientRejected => {
-                (Reason::TruststoreMismatch, "the node rejects leaves that other nodes accept: its truststore differs")
-            }
-            Self::OldLeafPresented => {
-                (Reason::LeafOutdated, "the presented leaf is not the installed one: Kafka has not reloaded")
-            }
+            Self::LeafInvalid | Self::ClientRejected => (
+                Reason::TruststoreMismatch,
+                "the node rejects certificates that other nodes accept: its truststore differs",
+            ),
+            Self::OldLeafPresented => (
+                Reason::LeafOutdated,
+                "the presented certificate is not the installed one: Kafka has not reloaded its keystore",
+            ),
         }
     }
 
@@ -299,7 +308,7 @@ mod tests {
                 HandshakeOutcome::Succeeded
             }
         });
-        check(&leaf, &[("demo-2: leaf", "LeafRejected")]);
+        check(&leaf, &[("demo-2: certificate", "LeafRejected")]);
         let trust = handshakes(|by, pod, listener| {
             if pod == "demo-2" && by != "demo-2" && listener == "A" {
                 HandshakeOutcome::ClientLeafRejected(message())

@@ -29,7 +29,8 @@ pub(crate) fn check_recovery(snapshots: &[&Snapshot], findings: &mut Vec<DoctorF
         // The kill that has caused the recovery is over. An error of a known kind, which may recur, stays a finding.
         let is_kill = |finding: &mut DoctorFinding| finding.pod() == Some(pod) && finding.reason == Reason::KafkaEnded;
         let kills: Vec<DoctorFinding> = findings.extract_if(.., is_kill).collect();
-        let cause = "Kafka recovers its logs after an unclean stop; wait, because a restart begins the recovery again";
+        let cause = "Kafka is recovering its logs after an unclean shutdown; wait, because a restart would begin the \
+                     recovery again";
         let finding = CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka")
             .warning(Reason::LogRecoveryRunning, cause)
             .with_evidence(format_args!("{pod} has recovered {recovered_partitions} of {all_partitions} logs"));

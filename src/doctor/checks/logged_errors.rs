@@ -30,9 +30,9 @@ pub fn check_logged_errors(pod: &str, container: &str, log: &str, now: SystemTim
         let Some(newest) = entries.pop() else { break };
         let earlier = entries.extract_if(.., |entry| kind(entry).eq(kind(&newest))).count();
         let count = pluralize(earlier + 1, "time");
-        let when = age(&newest, now).map(|age| format!(", last {} ago", span(age))).unwrap_or_default();
+        let when = age(&newest, now).map(|age| format!(", most recently {} ago", span(age))).unwrap_or_default();
         let error = without_secrets(&summary(&newest));
-        report.notes.push(BoundedText::new(format_args!("{pod}: Kafka has logged {count}{when}: {error}")));
+        report.notes.push(BoundedText::new(format_args!("{pod}: Kafka has logged this error {count}{when}: {error}")));
     }
 }
 
@@ -40,7 +40,7 @@ fn recent_lack_of_memory(pod: &str, container: &str, entry: &ErrorEntry<'_>, now
     let age = age(entry, now).filter(|age| *age <= RECENT)?;
     let error = entry.lines.iter().find(|line| line.starts_with("java.lang.OutOfMemoryError"))?;
 
-    let cause = format!("Kafka still runs, but was out of memory {} ago: {}", span(age), without_secrets(error));
+    let cause = format!("Kafka is still running, but ran out of memory {} ago: {}", span(age), without_secrets(error));
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod, "Kafka").critical(Reason::KafkaOutOfMemory, cause);
     let next = NextCommand::ContainerLog { container: BoundedText::new(container), is_previous: false };
     Some(found.with_evidence(without_secrets(entry.lines.first()?)).with_next(next))

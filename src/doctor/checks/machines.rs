@@ -18,13 +18,14 @@ use crate::workloads::ClusterPod;
 const CLEANUP_DURATION: Duration = Duration::from_mins(1);
 
 const REMEDY: &str =
-    "if the machine comes back, so does the node; if it is lost, the next command plans the replacement";
+    "if the machine comes back, so does the Kafka node; if the machine is lost, the next command plans the replacement";
 
 /// `machine` is the `Node` of the pod; `None` if it does not exist.
 pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: SystemTime) -> Option<DoctorFinding> {
     let object = CheckedObject::of_pod(DoctorArea::Machine, pod.name(), format_args!("machine {}", pod.machine()));
     let deadline = pod.deletion_deadline().filter(|deadline| system_time(*deadline) + CLEANUP_DURATION < now);
-    let overdue = deadline.map(|deadline| format!("the pod should have ended at {deadline}, and is still Terminating"));
+    let overdue =
+        deadline.map(|deadline| format!("the pod should have terminated at {deadline}, but is still Terminating"));
     let fault = match machine {
         Ok(Some(machine)) => MachineObject::deserialize(machine).unwrap_or_default().not_ready_cause(),
         Ok(None) => Some("the machine is gone: its Node was deleted".to_owned()),
@@ -35,9 +36,9 @@ pub fn check_machine(pod: &ClusterPod, machine: &ApiResult<Option<Value>>, now: 
         (None, Some(overdue)) if machine.is_ok() => {
             let cause = match Vec::from_iter(pod.metadata.finalizers.iter().map(BoundedText::as_str)).join(", ") {
                 finalizers if finalizers.is_empty() => {
-                    format!("{overdue}; it has no finalizer, so a volume may hold it")
+                    format!("{overdue}; it has no finalizer, so a volume may be blocking its deletion")
                 }
-                finalizers => format!("{overdue}; it waits for its finalizers: {finalizers}"),
+                finalizers => format!("{overdue}; it is waiting for its finalizers: {finalizers}"),
             };
             return Some(object.critical(Reason::PodTerminating, cause).with_next(NextCommand::Describe));
         }

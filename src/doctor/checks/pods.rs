@@ -30,7 +30,7 @@ pub fn check_pods(
     // Pods with the same node id replace each other in the quorum.
     for (node_id, pods) in group_pods(snapshots, |node| Some(node.node_id)) {
         if pods.len() > 1 {
-            let cause = format!("these pods have the same node id {node_id}; want one pod for each node id");
+            let cause = format!("these pods have the same node id {node_id}; give each pod its own node id");
             let found =
                 CheckedObject::new(DoctorArea::Quorum, pods.join(", ")).critical(Reason::NodeIdDuplicate, cause);
             findings.push(found.with_next(NextCommand::Status));
@@ -73,7 +73,7 @@ fn not_ready(
     if is_agent_ready && pod.status.are_containers_ready() {
         return Some(outdated_readiness(&object, pod, sets));
     }
-    let other_cause = is_agent_ready.then_some("its agent is ready; the Events of the pod show what else is not");
+    let other_cause = is_agent_ready.then_some("the agent is ready; the Events of the pod show what is not ready");
     let found =
         object.critical(Reason::PodNotReady, cause).with_evidence_lines(starting.into_iter().chain(other_cause));
     Some(found.with_evidence_lines(failed).with_next(NextCommand::Describe))
@@ -81,19 +81,21 @@ fn not_ready(
 
 /// A PodDisruptionBudget counts such pods as down, and may refuse every eviction. A rolling update evicts nothing.
 fn outdated_readiness(object: &CheckedObject, pod: &ClusterPod, sets: &[StatefulSet]) -> DoctorFinding {
-    let cause = "its agent and its containers are ready, but Kubernetes holds the pod as not ready, so Services send no \
-                 new client to it; a new pod ends that";
+    let cause = "the agent and the containers are ready, but Kubernetes still reports the pod as not ready, so \
+                 Services send no new clients to it; replacing the pod fixes this";
     let found = object.critical(Reason::PodNotReady, cause);
     match sets.iter().find(|set| set.replaces(pod) && set.needs_webhook() && set.updates_unready_pods()) {
         // With a partition, or with the feature MaxUnavailableStatefulSet, the update may replace nothing.
         Some(set) => found
             .with_stop_advice(
-                "if the next command replaces no pod, delete one such pod at a time, each when `kubectl kraftlet status` \
-                 shows that it is safe to stop",
+                "if the next command replaces no pod, delete the affected pods one at a time, each when `kubectl \
+                 kraftlet status` shows that it is safe to stop",
             )
             .with_next(NextCommand::RollOut(BoundedText::new(&set.metadata.name))),
         None => found
-            .with_stop_advice("delete one such pod at a time, each when the next command shows that it is safe to stop")
+            .with_stop_advice(
+                "delete the affected pods one at a time, each when the next command shows that it is safe to stop",
+            )
             .with_next(NextCommand::Status),
     }
 }

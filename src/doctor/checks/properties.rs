@@ -92,7 +92,7 @@ pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, without_restart: &[Stri
     let current = match kafka::parse_properties(content.bytes()) {
         Ok(current) => current,
         Err(error) => {
-            let cause = format!("the next start of Kafka fails, because the file is invalid: {error}");
+            let cause = format!("the next start of Kafka will fail, because the file is invalid: {error}");
             findings.push(checked.critical(Reason::PropertiesInvalid, cause).with_next(NextCommand::Explain));
             return findings;
         }
@@ -105,7 +105,8 @@ pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, without_restart: &[Stri
     let is_engine_added = |one: &&PropertyDifference| one.key.ends_with(ENGINE_KEY) && one.before.is_none();
     let without_engine: Vec<&String> = differences.iter().filter(is_engine_added).map(|one| &one.key).collect();
     if !without_engine.is_empty() {
-        let cause = "Kafka was started without kraftlet's engine, so these channels keep their leaf until a restart";
+        let cause =
+            "Kafka was started without kraftlet's engine, so these channels keep their certificate until a restart";
         let found = checked.warning(Reason::EngineNotConfigured, cause).with_evidence_lines(without_engine);
         findings.push(found.with_next(NextCommand::Explain));
     }
@@ -114,7 +115,7 @@ pub(crate) fn evaluate(pod: &str, file: &PropertiesFile, without_restart: &[Stri
         if file.holds_passwords {
             format!("{key} has changed")
         } else {
-            format!("{key} is {}; want {}", value(before), value(after))
+            format!("{key} is {}, expected {}", value(before), value(after))
         }
     });
     let cause = "the file differs from what `kraftlet init` would write now: a restart of the pod is pending";
@@ -134,7 +135,7 @@ pub(crate) fn exposed_secret(pod: &str, file: impl fmt::Display, mode: u32) -> O
     is_accessible_by_others.then(|| {
         CheckedObject::of_pod(DoctorArea::Files, pod, file)
             .critical(Reason::SecretFileExposed, "the file holds a secret, and all users can read it")
-            .with_evidence(format_args!("mode {:04o}; want no permission for others", mode & 0o7777))
+            .with_evidence(format_args!("mode {:04o}, expected no permissions for others", mode & 0o7777))
     })
 }
 
@@ -170,12 +171,12 @@ mod tests {
         check(
             &present_file(&format!("{engine}=C\na=2\nssl.key.password=hunter2\n"), 0o644),
             false,
-            &[("RestartPending", &["a is 2; want 1", "ssl.key.password is <redacted>; want unset"])],
+            &[("RestartPending", &["a is 2, expected 1", "ssl.key.password is <redacted>, expected unset"])],
         );
         check(
             &present_file("a=1\n", 0o644),
             false,
-            &[("EngineNotConfigured", &[engine]), ("RestartPending", &[&format!("{engine} is unset; want C")])],
+            &[("EngineNotConfigured", &[engine]), ("RestartPending", &[&format!("{engine} is unset, expected C")])],
         );
     }
 
@@ -196,7 +197,7 @@ mod tests {
             &present_file(&format!("a=hunter2\n{engine}=C\n"), 0o100_644),
             true,
             &[
-                ("SecretFileExposed", &["mode 0644; want no permission for others"]),
+                ("SecretFileExposed", &["mode 0644, expected no permissions for others"]),
                 ("RestartPending", &["a has changed"]),
             ],
         );

@@ -58,11 +58,14 @@ pub(crate) fn evaluate(observer: &QuorumEvaluator) -> Option<DoctorFinding> {
         QuorumState::MajorityLost | QuorumState::Leaderless | QuorumState::Wedged => (DoctorSeverity::Outage, state),
     };
     let voters = history.voter_count(config);
-    let counts = format!("of {voters} voters {}, and {} are needed", reachability.message(), majority(voters));
+    let counts = format!("of {voters} voters, {}, and {} are needed", reachability.message(), majority(voters));
     let cause = if is_lost {
-        format!("too few controllers run to elect a leader: {counts}")
+        format!("too few controllers are running to elect a leader: {counts}")
     } else if state == QuorumState::Leaderless && is_leader_hidden {
-        format!("the responding controllers are followers; one that this node cannot query may lead: {counts}")
+        format!(
+            "the responding controllers are followers; a controller that this node cannot query may be the leader: \
+             {counts}"
+        )
     } else {
         quorum.message.clone()
     };

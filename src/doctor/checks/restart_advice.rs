@@ -12,7 +12,7 @@ use crate::health::{CertificateSnapshot, START_REFUSALS, Snapshot};
 use crate::pki::MAX_BACKDATED_BY;
 
 pub(crate) const FROZEN_REMEDY: &str =
-    "if it lasts, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
+    "if this persists, take a thread dump and restart this pod: docs/how-to/restart-nodes.md#restart-a-node-that-hangs";
 
 /// The reasons whose messages ask for a restart.
 const RESTART_REASONS: [Reason; 9] = [
@@ -58,7 +58,7 @@ pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&S
     // Then no restart helps, not even that of a node that hangs or is cut off.
     let has_failed = has_failing_source(snapshots, now);
     if has_failed || findings.iter().any(is_service_down) {
-        let obstacle = if has_failed { "the certificate source fails" } else { "a new pod could not start" };
+        let obstacle = if has_failed { "the certificate source fails" } else { "new pods cannot start" };
         for finding in findings.iter_mut().filter(|finding| advises_restart(finding) || offers_stop(finding)) {
             warn_against_restart(finding, obstacle);
             finding.next = Some(NextCommand::Status);
@@ -72,7 +72,7 @@ pub fn withdraw_harmful_restarts(findings: &mut [DoctorFinding], snapshots: &[&S
     } else if findings.iter().any(|finding| finding.reason == Reason::PodsMissing) {
         "pods are missing".to_owned()
     } else if findings.iter().any(prevents_new_pods) {
-        "a new pod could not start".to_owned()
+        "new pods cannot start".to_owned()
     } else {
         return;
     };
@@ -201,7 +201,7 @@ mod tests {
         withdraw_harmful_restarts(&mut findings, &[], at(60));
 
         let [frozen, _] = findings;
-        assert_eq!(frozen.cause.as_str(), "do not restart this pod while a new pod could not start: it hangs");
+        assert_eq!(frozen.cause.as_str(), "do not restart this pod while new pods cannot start: it hangs");
         assert_eq!((frozen.evidence, frozen.next), (Vec::new(), Some(NextCommand::Status)));
     }
 
@@ -252,7 +252,7 @@ mod tests {
         let missing = CheckedObject::new(DoctorArea::Kafka, "StatefulSet").critical(Reason::PodsMissing, "");
         check(missing, "do not restart this pod while pods are missing: ", NextCommand::Status);
         let webhook = CheckedObject::new(DoctorArea::Installation, "webhook");
-        let held = "do not restart this pod while a new pod could not start: ";
+        let held = "do not restart this pod while new pods cannot start: ";
         check(webhook.critical(Reason::ReplicasUnavailable, ""), held, NextCommand::Status);
         check(kafka("demo-0").warning(Reason::SettingsRefused, ""), held, NextCommand::Status);
         check(webhook.warning(Reason::ReplicasUnavailable, ""), "", NextCommand::Restart);

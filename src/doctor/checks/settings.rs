@@ -12,7 +12,8 @@ pub fn check_settings(name: &str, text: Option<&str>, snapshots: &[&Snapshot]) -
     let object = CheckedObject::new(DoctorArea::Installation, format_args!("settings in ConfigMap {name}"));
     let Some(text) = text else {
         let cause = format!(
-            "the ConfigMap or its key {SETTINGS_KEY} does not exist, so no pod can be created again; apply it again"
+            "the ConfigMap or its key {SETTINGS_KEY} does not exist, so no pod can be recreated; apply the ConfigMap \
+             again"
         );
         return Err(Box::new(object.critical(Reason::SettingsMissing, cause).with_next(NextCommand::Status)));
     };
@@ -20,9 +21,12 @@ pub fn check_settings(name: &str, text: Option<&str>, snapshots: &[&Snapshot]) -
         // A newer release may have settings that this command does not.
         let has_this_release = |snapshot: &&Snapshot| snapshot.agent.version.as_str() == env!("CARGO_PKG_VERSION");
         let (severity, cause) = if snapshots.iter().all(has_this_release) {
-            (DoctorSeverity::Critical, "they are invalid, so no pod can be created again")
+            (DoctorSeverity::Critical, "the settings are invalid, so no pod can be recreated")
         } else {
-            (DoctorSeverity::Warning, "they are invalid for the release of this command; the agents have another one")
+            (
+                DoctorSeverity::Warning,
+                "the settings are invalid for the release of this command; the agents run a different release",
+            )
         };
         let found = object.finding(severity, error.reason(), cause);
         Box::new(found.with_evidence_lines(error.without_snippets().lines()).with_next(NextCommand::Status))

@@ -21,12 +21,13 @@ pub struct PlacedNode<'a> {
 const LOW_REPLICATION: [(Reason, &str); 2] = [
     (
         Reason::PartitionsNotReplicated,
-        "partitions have one replica, so every restart or drain of its broker takes them offline; want more replicas",
+        "some partitions have only one replica, so every restart or drain of their broker takes them offline; add \
+         replicas",
     ),
     (
         Reason::ReplicationFactorTooLow,
-        "partitions have no more replicas than min.insync.replicas, so every restart or drain of their brokers stops \
-         their writes with acks=all; want one more replica",
+        "some partitions have no more replicas than min.insync.replicas, so every restart or drain of their brokers \
+         stops their writes with acks=all; add one more replica",
     ),
 ];
 
@@ -62,7 +63,7 @@ fn voters_on_one_machine(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> {
         return None;
     }
     let cause = format!(
-        "{} of {} voters run on one machine, whose failure would end the quorum; provide enough machines and a \
+        "{} of {} voters run on one machine, whose failure would take down the quorum; provide enough machines and a \
          podAntiAffinity, then move a pod: docs/how-to/replace-a-disk.md#move-a-node",
         pods.len(),
         voters.len()
@@ -83,7 +84,8 @@ fn data_on_temporary_volumes(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> 
     if evidence.is_empty() {
         return None;
     }
-    let cause = "they are in volumes that are deleted with their pods, such as emptyDir; want volumeClaimTemplates";
+    let cause =
+        "log directories are in volumes that are deleted with their pods, such as emptyDir; use volumeClaimTemplates";
     let found = CheckedObject::new(DoctorArea::Kafka, "log directories").warning(Reason::DataNotPersistent, cause);
     Some(found.with_evidence_lines(evidence))
 }
@@ -96,7 +98,8 @@ fn racks_missing(nodes: &[PlacedNode<'_>]) -> Option<DoctorFinding> {
         return None;
     }
     let cause = format!(
-        "they run in {} zones, but not all have broker.rack, so all replicas of a partition can be in one zone",
+        "the brokers run in {} zones, but not all of them have broker.rack, so all replicas of a partition can be in \
+         one zone",
         zones.len()
     );
     let found = CheckedObject::new(DoctorArea::Kafka, "brokers").warning(Reason::RackMissing, cause);

@@ -22,18 +22,21 @@ pub fn stateful_sets_unknown(error: &ApiError) -> DoctorFinding {
 }
 
 pub fn cluster_stopped(advice: &str) -> DoctorFinding {
-    CheckedObject::new(DoctorArea::Kafka, "cluster").warning(Reason::ClusterStopped, format!("it is stopped; {advice}"))
+    CheckedObject::new(DoctorArea::Kafka, "cluster")
+        .warning(Reason::ClusterStopped, format!("the cluster is stopped; {advice}"))
 }
 
 /// `message` has the numbers of pods and replicas. `failed_creations` are the Events `FailedCreate` of `owner`, which is
 /// such as `statefulset/events`.
 pub fn pods_missing(owner: &str, message: &str, failed_creations: &[Value]) -> DoctorFinding {
     let stateful_set = CheckedObject::new(DoctorArea::Kafka, "StatefulSet");
-    let found = stateful_set.critical(Reason::PodsMissing, "it has fewer pods than replicas").with_evidence(message);
+    let found = stateful_set
+        .critical(Reason::PodsMissing, "the StatefulSet has fewer pods than replicas")
+        .with_evidence(message);
     let Some(failure) = quote_newest(failed_creations) else { return found.with_next(NextCommand::Events) };
 
-    let delay =
-        "once that is repaired, Kubernetes may wait 17 minutes before it tries again; the command ends that wait";
+    let delay = "after you fix the cause, Kubernetes may wait 17 minutes before it tries again; the next command skips \
+                 that wait";
     found.with_evidence(failure).with_evidence(delay).with_next(NextCommand::RetryCreation(BoundedText::new(owner)))
 }
 
@@ -43,10 +46,11 @@ pub fn pod_not_injected(pod: &ClusterPod) -> DoctorFinding {
     let is_down = !pod.is_ready() && pod.metadata.deletion_timestamp.is_none();
     let asks_for_kraftlet = pod.metadata.annotations.config_map().is_some();
     let cause = if is_down && asks_for_kraftlet {
-        "it was created without kraftlet, as happens before the webhook is installed; if kubectl kraftlet check is \
-         healthy, delete the pod, so that its next one gets the agent"
+        "the pod was created without kraftlet, as happens before the webhook is installed; if kubectl kraftlet check \
+         reports a healthy installation, delete the pod, so that its replacement gets the agent"
     } else {
-        "it was created without kraftlet; the webhook is not installed, or the pod template does not ask for it"
+        "the pod was created without kraftlet; the webhook is not installed, or the pod template does not request the \
+         injection"
     };
 
     let found = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "pod").critical(Reason::PodNotInjected, cause);
@@ -55,7 +59,8 @@ pub fn pod_not_injected(pod: &ClusterPod) -> DoctorFinding {
 
 /// The finding about `pods` that were created before the last change of their StatefulSet.
 pub fn outdated_template(pods: &[&str]) -> Option<DoctorFinding> {
-    let cause = "its template has changed; with updateStrategy OnDelete, only a restart applies that to these pods";
+    let cause =
+        "the pod template has changed; with updateStrategy OnDelete, only a restart applies the change to these pods";
     let found = CheckedObject::new(DoctorArea::Files, "StatefulSet").warning(Reason::PodTemplateOutdated, cause);
     (!pods.is_empty()).then(|| found.with_evidence(pods.join(", ")).with_next(NextCommand::Restart))
 }
@@ -90,8 +95,8 @@ pub(crate) fn blocked_update(
         return None;
     }
     let cause = format!(
-        "it is down with an earlier template, and the update cannot stop other pods meanwhile; delete the pod {name}, \
-         so that it gets the new template first"
+        "the pod is down and has an outdated template, and the rolling update cannot stop other pods while it is down; \
+         delete the pod {name}, so that it gets the new template first"
     );
     let found = CheckedObject::of_pod(DoctorArea::Kafka, name, "pod").warning(Reason::RollingUpdateBlocked, cause);
     Some(found.with_evidence(format_args!("outdated: {}", outdated_pods.join(", "))).with_next(NextCommand::Events))

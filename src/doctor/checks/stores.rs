@@ -61,9 +61,9 @@ pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Ve
         return findings;
     };
     let leaf = bundle.leaf();
-    let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
+    let evidence = format!("{}; the current time is {:.0}", describe_leaf(leaf), rfc3339(now));
     let anchors: Vec<String> = bundle.anchors().iter().map(subject_or_fingerprint).collect();
-    let trusted = format!("{} has {}", truststore.display(), anchors.join(", "));
+    let trusted = format!("{} contains {}", truststore.display(), anchors.join(", "));
     let of_preflight = evaluate_preflight(&certificate, bundle, preflight, now);
     let is_ca_ending = of_preflight
         .iter()
@@ -75,7 +75,7 @@ pub(crate) fn evaluate(pod: &str, stores: &CheckedStores, now: SystemTime) -> Ve
     let remaining = leaf.not_after().duration_since(late_at).unwrap_or_default();
     let is_late = late_at.checked_add(remaining / LATE_FRACTION).is_some_and(|at| at <= now);
     if is_late && now < leaf.not_after() {
-        let cause = format!("the leaf should have been renewed by {:.0}", rfc3339(late_at));
+        let cause = format!("the certificate should have been renewed by {:.0}", rfc3339(late_at));
         let due = format!("the renewal was due at {:.0}", rfc3339(schedule.due_at(leaf.validity())));
         let found = certificate.warning(Reason::RenewalOverdue, cause).with_evidence(&evidence).with_evidence(due);
         findings.push(found.with_next(next));
@@ -91,7 +91,7 @@ pub(crate) fn evaluate_preflight(
     now: SystemTime,
 ) -> Vec<DoctorFinding> {
     let leaf = bundle.leaf();
-    let evidence = format!("{}; now it is {:.0}", describe_leaf(leaf), rfc3339(now));
+    let evidence = format!("{}; the current time is {:.0}", describe_leaf(leaf), rfc3339(now));
     let mut findings = Vec::new();
     // The leaf's approaching expiry is ignored: leaves may be short-lived, and the schedule shows late renewals.
     for result in results.iter().filter(|result| **result != expiry_warning(leaf)) {
@@ -105,7 +105,7 @@ pub(crate) fn evaluate_preflight(
 
 pub(crate) fn describe_leaf(leaf: &Certificate) -> String {
     let (from, until) = (rfc3339(leaf.not_before()), rfc3339(leaf.not_after()));
-    format!("leaf {} of {}, valid from {from:.0} until {until:.0}", leaf.fingerprint().short(), leaf.subject())
+    format!("certificate {} for {}, valid from {from:.0} until {until:.0}", leaf.fingerprint().short(), leaf.subject())
 }
 
 #[cfg(test)]

@@ -61,7 +61,8 @@ pub(crate) async fn check_addresses(
 
     if dialed.is_empty() {
         report.add_unchecked(
-            "the advertised addresses: that needs two brokers that have served for a minute, and their agents",
+            "the advertised addresses: the check needs two brokers that have been serving for a minute, and their \
+             agents",
         );
     }
     evaluate_addresses(&dialed, report);

@@ -33,7 +33,8 @@ pub(super) fn evaluate_addresses(dialed: &[DialedAddress], report: &mut DoctorRe
         let mut failed = BTreeMap::from_iter(attempts().filter_map(|one| Some((&one.pod, one.result.as_ref().err()?))));
         failed.retain(|pod, _| reached.iter().all(|(other, _)| other != pod));
         report.add_check(failed.into_iter().map(|(pod, error)| {
-            let cause = "its advertised address is unreachable, unlike those of other brokers; check its Service, DNS record or route";
+            let cause = "this broker's advertised address is unreachable, although the addresses of other brokers are \
+                         reachable; check its Service, DNS record or route";
             let object = CheckedObject::of_pod(DoctorArea::Network, pod, format_args!("listener {listener}"));
             object.critical(Reason::ListenerUnreachable, cause).with_evidence(error).with_next(NextCommand::Explain)
         }));
@@ -46,9 +47,9 @@ fn why_inconclusive(reached: &[(&String, SocketAddr)]) -> Option<&'static str> {
     if reached.is_empty() {
         Some("the brokers reach none of them")
     } else if reached.iter().any(|(pod, end)| pods_by_end.get(end) != Some(&pod)) {
-        Some("they lead to one proxy, whose routes are not tried")
+        Some("they point to one proxy, whose routes are not tested")
     } else if reached.iter().any(|(_, end)| end.ip() == Ipv4Addr::LOCALHOST || end.ip() == Ipv6Addr::LOCALHOST) {
-        Some("they lead to the client's own machine")
+        Some("they point to the client's own machine")
     } else {
         None
     }

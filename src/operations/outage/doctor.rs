@@ -63,7 +63,7 @@ pub(crate) async fn check_outage(
     });
     let Some(pod) = session.pods.iter().find(|pod| healthiest.is_some_and(|one| one.node.pod.as_str() == pod.name()))
     else {
-        return report.add_unchecked("the partitions: no broker is known to serve");
+        return report.add_unchecked("the partitions: no broker is known to be serving");
     };
     let agent = session.orders_port(pod, orders_port).address;
     let request = OutageMessage { outage: query };
@@ -82,7 +82,7 @@ pub(crate) async fn check_outage(
         .lines(|id| pods.get(&id).map_or_else(|| format!("broker {id}"), |pod| with_machine(pod, session, report)));
     if lines.is_empty() && !report.is_healthy() {
         report.add_unchecked(
-            "whether clients can write: Kafka lists enough replicas in sync, but doctor sends no records",
+            "whether clients can write: Kafka lists enough in-sync replicas, but doctor sends no records",
         );
     }
     report.add_check(

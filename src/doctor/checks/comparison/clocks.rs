@@ -69,7 +69,7 @@ impl<'a> NodeClock<'a> {
         let severity = if is_harmful { DoctorSeverity::Critical } else { DoctorSeverity::Warning };
         let agreeing = others.iter().filter(|one| !one.offset.differs_from(nearest.offset));
         let cause = format!(
-            "the clock is {:.0} s {direction} that of {}; check the time service of its machine",
+            "the clock is {:.0} s {direction} the time on {}; check the time service of this pod's machine",
             ahead.abs(),
             join_pods(agreeing.map(|one| one.pod))
         );
@@ -115,11 +115,11 @@ mod tests {
 
     #[test]
     fn node_with_another_clock_is_named() {
-        let behind = "critical demo-1: the clock is 3600 s behind that of demo-0, demo-2";
+        let behind = "critical demo-1: the clock is 3600 s behind the time on demo-0, demo-2";
         check(&[(10_000, 0), (6_400, 0), (10_000, 0)], &[behind]);
-        check(&[(10_030, 0), (10_000, 0)], &["warning demo-0: the clock is 30 s ahead of that of demo-1"]);
+        check(&[(10_030, 0), (10_000, 0)], &["warning demo-0: the clock is 30 s ahead of the time on demo-1"]);
         let majority =
-            ["demo-0", "demo-1"].map(|pod| format!("critical {pod}: the clock is 90 s ahead of that of demo-2"));
+            ["demo-0", "demo-1"].map(|pod| format!("critical {pod}: the clock is 90 s ahead of the time on demo-2"));
         check(&[(10_090, 0), (10_090, 0), (10_000, 0)], &majority.each_ref().map(String::as_str));
     }
 
@@ -129,7 +129,7 @@ mod tests {
         check(&[(500, 0)], &[]);
         check(
             &[(500, 0), (500, 0), (700, 0)],
-            &["critical demo-2: the clock is 200 s ahead of that of demo-0, demo-1"],
+            &["critical demo-2: the clock is 200 s ahead of the time on demo-0, demo-1"],
         );
     }
 }

@@ -129,7 +129,8 @@ pub fn compare_links(
 
 fn stall_finding(link: &FailedLink<'_>) -> DoctorFinding {
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, link.to.name(), "Kafka");
-    let found = kafka.critical(Reason::ReplicationStalled, "it holds back commits, so writes with acks=all wait");
+    let found =
+        kafka.critical(Reason::ReplicationStalled, "this broker holds back commits, so writes with acks=all wait");
     found.with_evidence(&link.detail).with_next(NextCommand::PlanRestart)
 }
 
@@ -143,8 +144,10 @@ fn take_unstable(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'_>>) -> Opt
         return None;
     }
     let kafka = CheckedObject::of_pod(DoctorArea::Kafka, node.name(), "Kafka");
-    let found =
-        kafka.warning(Reason::NodeUnstable, "it has responded to its peers only at times, so they do not count on it");
+    let found = kafka.warning(
+        Reason::NodeUnstable,
+        "Kafka has responded to its peers only intermittently, so they do not rely on this node",
+    );
     Some(found.with_evidence_lines(evidence(&own)).with_next(NextCommand::Describe))
 }
 
@@ -159,7 +162,7 @@ fn take_failed_kafka<'a>(node: &LinkedNode<'_>, failed: &mut Vec<FailedLink<'a>>
         let found = kafka.critical(Reason::KafkaNotResponding, cause).with_evidence_lines(node.mtu_hint());
         found.with_stop_advice(FROZEN_REMEDY).with_next(NextCommand::PlanRestart)
     } else if incoming.contains(&LinkFault::Refused) {
-        let cause = "Kafka does not accept the connections of its peers: it has ended, or is starting";
+        let cause = "Kafka does not accept connections from its peers: it has exited, or is starting";
         kafka.critical(Reason::KafkaNotRunning, cause).with_next(NextCommand::Describe)
     } else {
         return None;
@@ -190,7 +193,7 @@ fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>], now: SystemT
     if let [FailedLink { from, to, fault: LinkFault::Silent, .. }] = links
         && node.snapshot.is_some_and(|snapshot| health::readyz(snapshot, now).passes())
     {
-        let cause = format!("{} has not responded in time to the last query of {}", to.name(), from.name());
+        let cause = format!("{} has not responded in time to the last query from {}", to.name(), from.name());
         let found = CheckedObject::of_pod(DoctorArea::Network, node.name(), "network")
             .warning(Reason::PeerNotResponding, cause);
         return found.with_evidence_lines(evidence(links)).with_next(NextCommand::Describe);
@@ -201,11 +204,19 @@ fn network_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>], now: SystemT
     let is_name = links.iter().all(|link| link.fault == LinkFault::Name);
     let mut parts = Vec::new();
     if !sources.is_empty() {
-        let fault = if is_name { "its name does not lead to it from" } else { "it cannot be reached from" };
+        let fault = if is_name {
+            "the pod's DNS name does not resolve to its address from"
+        } else {
+            "this node cannot be reached from"
+        };
         parts.push(format!("{fault} {sources}"));
     }
     if !targets.is_empty() {
-        let fault = if is_name { "in this pod, the names of peers do not lead to them:" } else { "it cannot reach" };
+        let fault = if is_name {
+            "in this pod, the DNS names of these peers do not resolve to their addresses:"
+        } else {
+            "this node cannot reach"
+        };
         parts.push(format!("{fault} {targets}"));
     }
     let (part, reason) = if is_name { ("DNS", Reason::NodeAddressMismatch) } else { ("network", Reason::NodeCutOff) };
@@ -233,7 +244,8 @@ fn ca_finding(node: &LinkedNode<'_>, links: &[FailedLink<'_>]) -> DoctorFinding 
 
     let peers = join_pods(ends.into_keys().filter(|name| *name != node.name()));
     let cause = format!(
-        "it has another CA than {peers}; each node asks its source for the present one, so check that all get the same"
+        "this node has a different CA from {peers}; each node fetches the current CA from its source, so check that \
+         all nodes get the same CA"
     );
     let found =
         CheckedObject::of_pod(DoctorArea::Certificates, node.name(), "CA").critical(Reason::IssuerNotTrusted, cause);
@@ -263,7 +275,7 @@ impl<'a> FailedLink<'a> {
             let owner = pods.iter().find(|pod| pod.ip().parse() == Ok(address));
             if are_addresses_of_pods || owner.is_some() {
                 let owner = owner.map(|pod| format!(", the address of {}", pod.name())).unwrap_or_default();
-                let detail = format!("the name resolves to {address}{owner}; want {}", to.pod.ip());
+                let detail = format!("the name resolves to {address}{owner}, expected {}", to.pod.ip());
                 return Self { from, to, fault: LinkFault::Name, detail };
             }
         }
@@ -318,15 +330,22 @@ impl LinkedNode<'_> {
         self.snapshot.into_iter().flat_map(|snapshot| &snapshot.certificates).filter_map(|certificate| {
             let fingerprint = certificate.installed.as_ref()?.anchor?;
             let ca = certificate.trust.anchors.iter().find(|anchor| anchor.fingerprint == fingerprint)?;
-            Some(format!("certificate {} is of the CA {} ({})", certificate.name, ca.subject, fingerprint.short()))
+            Some(format!(
+                "certificate {} was issued by the CA {} ({})",
+                certificate.name,
+                ca.subject,
+                fingerprint.short()
+            ))
         })
     }
 
     /// For a node whose connections open, and then get no response.
     fn mtu_hint(&self) -> Option<&'static str> {
         let is_serving = self.snapshot?.broker.as_ref()?.status == BrokerStatus::Unfenced;
-        is_serving
-            .then_some("its own agent reaches Kafka, so large packets may be lost; compare the MTU of its machine")
+        is_serving.then_some(
+            "the pod's own agent reaches Kafka, so the network may be dropping large packets; compare the MTU of its \
+             machine with the other machines",
+        )
     }
 
     /// A node that is cut off cannot tell that its peers work, so its agent refuses an eviction. A deletion keeps the disk.
@@ -336,7 +355,7 @@ impl LinkedNode<'_> {
             return None;
         }
         Some(format!(
-            "its peers reach each other; to stop it although its agent refuses: kubectl cordon {} && \
+            "the other nodes reach each other; to stop this pod although its agent refuses: kubectl cordon {} && \
              kubectl delete pod {name} -n {} --grace-period 30",
             self.pod.machine(),
             self.pod.metadata.namespace

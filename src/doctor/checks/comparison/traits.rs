@@ -71,7 +71,7 @@ pub fn add_differences(nodes: &[NodeDetails<'_>], report: &mut DoctorReport, now
         return;
     }
     let Some((difference, others)) = lines.split_first() else { return };
-    let cause = format!("no check has found the cause, but it differs from its peers: {difference}");
+    let cause = format!("no check has found the cause, but this node differs from its peers: {difference}");
     let node = CheckedObject::of_pod(DoctorArea::Kafka, pod.name(), "node");
     let found = node.finding(first.severity, Reason::NodeDiffers, cause).with_evidence_lines(others);
     report.add_check([found.with_next(NextCommand::Describe)]);
@@ -150,7 +150,7 @@ fn describe(name: &str, own: Option<&String>, usual: Option<&String>, peers: &st
         Some(value) => value.clone(),
     };
     if is_hidden && own.is_some() && usual.is_some() {
-        return format!("{name} has another value than in {peers}");
+        return format!("{name} differs from its value in {peers}");
     }
     format!("{name} is {}; in {peers} it is {}", show(own), show(usual))
 }
@@ -170,10 +170,10 @@ fn manifest_traits(pod: &Value) -> Traits {
 fn settings_traits(snapshot: &Snapshot) -> Traits {
     let mut traits = Traits::from([("the release of the agent".to_owned(), snapshot.agent.version.to_string())]);
     for key in snapshot.changed_keys.iter().flatten() {
-        traits.insert(format!("a pending change of {key}"), "set".to_owned());
+        traits.insert(format!("a pending change to {key}"), "set".to_owned());
     }
     for key in &snapshot.overridden_keys {
-        traits.insert(format!("a dynamic config of {key}"), "set".to_owned());
+        traits.insert(format!("a dynamic config for {key}"), "set".to_owned());
     }
     for certificate in &snapshot.certificates {
         for anchor in &certificate.trust.anchors {
