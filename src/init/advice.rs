@@ -26,8 +26,9 @@ pub(crate) struct RefusedStart<'a> {
     pub noted_recovery: Option<RecoveryRecord>,
 }
 
-const REVOCATIONS_MISSING: &str = "revocations are not on the disks, so they may be missing: restore the ConfigMap \
-                                   kraftlet-state instead if you have a backup, or revoke those certificates again";
+const REVOCATIONS_MISSING: &str = "revocations are not stored on the disks, so they may be missing: if you have a \
+                                   backup of the ConfigMap kraftlet-state, restore it instead; otherwise revoke those \
+                                   certificates again";
 
 impl RefusedStart<'_> {
     pub(crate) fn notes(&self, error: &CommandError) -> Vec<String> {
@@ -56,14 +57,17 @@ impl RefusedStart<'_> {
                 vec![format!("if this is a restore, give the quorum its new addresses: `{}`", self.recovery_command())]
             }
             Reason::SignerNotTrusted => vec![format!(
-                "if kraftlet was installed again after this pod was created: `kubectl delete pod {}{}`",
+                "if kraftlet was reinstalled after this pod was created, run `kubectl delete pod {}{}`",
                 self.inputs.node.pod,
                 self.inputs.namespace_flag()
             )],
             Reason::EmptyDiskOtherControllersMissing => {
                 // Brokers drop the partitions that a new metadata log lacks.
                 let remedy = if self.inputs.cluster.is_single_node() {
-                    format!("attach its former disk; or to accept that all records are lost, {}", self.accept_loss())
+                    format!(
+                        "attach the node's former disk; or, to accept that all records are lost, {}",
+                        self.accept_loss()
+                    )
                 } else {
                     "if a broker still has its disk, recover the quorum from it (docs/how-to/lost-quorum.md)".to_owned()
                 };
@@ -79,8 +83,8 @@ impl RefusedStart<'_> {
             Reason::EmptyDiskVotersBehind => Vec::from_iter(self.for_ordered_start()),
             Reason::EmptyDiskPartitionsAtRisk => {
                 let election = format!(
-                    "if the disk is lost, and partitions have no leader although all other brokers run, elect their most \
-                     complete replicas with `{}`. Records that only the lost disk had are then gone",
+                    "if the disk is lost, and partitions have no leader although all other brokers are running, elect \
+                     their most complete replicas with `{}`. Records that only the lost disk had are then gone",
                     self.recovery_command()
                 );
                 [election].into_iter().chain(self.for_ordered_start()).collect()
@@ -98,7 +102,8 @@ impl RefusedStart<'_> {
         let own = self.found.unused_dirs.iter().find(|dir| dir.has_partitions && dir.is_of(self.wanted))?;
         let path = own.path.display();
         Some(format!(
-            "{path} has records of this node; to keep them, name it in storage.logDirs in place of the empty directory"
+            "{path} has records of this node; to keep them, list that directory in storage.logDirs in place of the \
+             empty directory"
         ))
     }
 
@@ -108,7 +113,10 @@ impl RefusedStart<'_> {
         let is_listed = cluster.format_empty_disk_of.iter().any(|entry| entry.pod == node.pod.to_string());
         (is_listed && !self.inputs.is_loss_accepted() && !cluster.is_single_node()).then(|| {
             let accept = self.accept_loss();
-            format!("the entry for this pod has no time of the last 24 hours; only to accept a loss of records now, {accept}")
+            format!(
+                "the formatEmptyDiskOf entry for this pod has no timestamp within the last 24 hours; only if you \
+                 accept a loss of records now, {accept}"
+            )
         })
     }
 
@@ -123,8 +131,8 @@ impl RefusedStart<'_> {
             if !self.inputs.is_formed() {
                 advice = self.for_former_cluster();
             }
-            let with_its_id = "do not delete the disk. If it has run with kraftlet, continue with its data: set \
-                               `clusterId` in the settings to its cluster.id, and `formed: true`";
+            let with_its_id = "do not delete the disk. If it was used with kraftlet, continue with its data: set \
+                               `clusterId` in the settings to the disk's cluster.id, and set `formed: true`";
             advice.push(with_its_id.to_owned());
             return advice;
         }
@@ -133,14 +141,20 @@ impl RefusedStart<'_> {
             && let Some(cluster_id) = self.foreign_id()
         {
             let command = command_to_mark(self.inputs, cluster_id);
-            advice.push(format!("do not delete the disk. If all disks are of that cluster, continue it: `{command}`"));
+            advice.push(format!(
+                "do not delete the disk. If all disks belong to that cluster, continue with their data: `{command}`"
+            ));
             advice.push(REVOCATIONS_MISSING.to_owned());
         } else if !self.inputs.is_formed() {
-            advice.push(format!("this disk has no records. Only if no disk has any: {}", self.steps_to_start_anew()));
+            advice.push(format!(
+                "this disk has no records. Only if no other disk has records either: {}",
+                self.steps_to_start_anew()
+            ));
         }
         if self.inputs.is_formed() {
             advice.push(format!(
-                "if the other nodes run, attach the right volume, or replace this one: `kubectl kraftlet replace {}{}`",
+                "if the other nodes are running, attach the correct volume, or replace this volume: `kubectl kraftlet \
+                 replace {}{}`",
                 self.inputs.node.pod,
                 self.inputs.namespace_flag()
             ));
@@ -172,8 +186,8 @@ impl RefusedStart<'_> {
             return Vec::new();
         }
         vec![format!(
-            "this disk has no partition and no metadata record, and the cluster is not marked as formed; to format \
-             it for the older release, delete the PVCs of {} and then that pod",
+            "this disk has no partitions and no metadata records, and the cluster is not marked as formed; to format \
+             it for the older release, delete the PVCs of {} and then delete the pod",
             self.inputs.node.pod
         )]
     }
@@ -183,7 +197,7 @@ impl RefusedStart<'_> {
         let key = StateRecord::Recovery.state_key(&self.inputs.cluster.name);
         let command = command_to_store(self.inputs, &key, record.encode().trim_end());
         vec![
-            format!("unless another node shows a higher epoch, store its record: `{command}`"),
+            format!("unless another node shows a higher epoch, store this disk's recovery marker: `{command}`"),
             REVOCATIONS_MISSING.to_owned(),
         ]
     }
@@ -212,7 +226,7 @@ impl RefusedStart<'_> {
                 .to_owned()
         } else {
             let (name, flag) = (&cluster.name, self.inputs.namespace_flag());
-            format!("`kubectl kraftlet doctor{flag} --cluster {name}` checks that, and prints how to start anew")
+            format!("`kubectl kraftlet doctor{flag} --cluster {name}` checks this, and prints how to start over")
         };
         let advice = format!("only if the cluster is new, or all its disks were deleted on purpose: {remedy}");
         self.inputs.is_formed().then_some(advice)

@@ -19,16 +19,16 @@ use crate::node::{CertificateProvisioner, InputArgs, NodeInputs, RetentionNote};
 use crate::program::{BOLD, CommandError, CommandOutput, GREEN, OutputFormat, RED, YELLOW};
 use crate::{cluster, kafka, node};
 
-/// Print every line of server.properties with its origin, the changes to the file, and the plan for the log
+/// Print every property of server.properties with its origin, the changes to the file, and the plan for the log
 /// directories.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   kraftlet explain --namespace prod --pod-name kafka-0 --settings cluster.yaml
   kraftlet explain --output json | jq '.changes'
 
-KAFKA_* variables are read from the environment of this command. If --settings has manifests with the pod's \
-StatefulSet, its variables with a literal value and its image apply too. For a pod that exists, use kubectl kraftlet explain. \
-Nothing is written. Passwords are never printed.")]
+KAFKA_* variables are read from the environment of this command. If --settings contains manifests with the pod's \
+StatefulSet, the StatefulSet's image and its variables with literal values are used too. For an existing pod, use \
+kubectl kraftlet explain. Nothing is written. Passwords are never printed.")]
 pub struct ExplainArgs {
     #[command(flatten)]
     inputs: InputArgs,
@@ -114,7 +114,7 @@ fn describe_certificate(inputs: &NodeInputs, certificate: &CertificateConfig) ->
     Ok(provisioner.kept_leaf(SystemTime::now()).map_or(fetch, |leaf| {
         let (short, end) = (leaf.fingerprint().short(), rfc3339(leaf.not_after()));
         let due = rfc3339(provisioner.schedule.due_at(leaf.validity()));
-        format!("keep leaf {short}, due for renewal at {due:.0}, valid until {end:.0}")
+        format!("keep certificate {short}, due for renewal at {due:.0}, valid until {end:.0}")
     }))
 }
 

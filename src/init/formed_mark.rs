@@ -24,9 +24,9 @@ struct RunningPeers {
     with_new_disk: Vec<(ClusterNode, FormationReport)>,
 }
 
-const NEW_QUORUM_ADVICE: &str = "if the only controller or most of them have lost their disks, they may have formed a new \
-    quorum, which would erase this disk: give them empty disks again, and recover the quorum after the start \
-    (docs/how-to/lost-quorum.md)";
+const NEW_QUORUM_ADVICE: &str = "if the only controller or a majority of the controllers have lost their disks, they \
+                                 may have formed a new quorum, which would erase this disk: give them empty disks \
+                                 again, and recover the quorum after the pods start (docs/how-to/lost-quorum.md)";
 
 /// Silence permits the start, because all nodes of a cluster may start at the same time.
 pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) -> Result<(), CommandError> {
@@ -36,8 +36,8 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     }
     let pods = Vec::from_iter(peers.iter().map(|(peer, _)| peer.pod.to_string())).join(" ");
     let message = format!(
-        "the disk of {pods} was formatted as that of a new cluster after this node had written its records, and Kafka could \
-         elect its empty replicas; want that node stopped"
+        "the disk of {pods} was formatted for a new cluster after this node had written its records, and Kafka could \
+         elect the empty replicas on that disk; stop that node"
     );
 
     let mut ways = Vec::new();
@@ -49,8 +49,9 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     }
     if peers.iter().any(|(_, report)| report.is_disk_used) {
         let advice = format!(
-            "to keep this node's records, and lose those that only {pods} has, give them empty disks again; if they are the \
-             only controller or most of them, recover the quorum after the start (docs/how-to/lost-quorum.md)"
+            "to keep this node's records and lose the records that only {pods} has, give those pods empty disks again; \
+             if they are the only controller or a majority of the controllers, recover the quorum after the pods start \
+             (docs/how-to/lost-quorum.md)"
         );
         ways.extend(steps_with_stop(inputs, "", &advice));
         let accept = AcceptedLoss::instruction(&inputs.node.pod.to_string(), SystemTime::now());
@@ -58,7 +59,7 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     } else {
         let flag = inputs.namespace_flag();
         ways.push(format!(
-            "run `kubectl delete pod {pods}{flag}`; the new pod waits until the others have its records"
+            "run `kubectl delete pod {pods}{flag}`; the new pod waits until the other nodes have its records"
         ));
     }
     Err(CommandError::new(Exit::Retryable, Reason::EmptyDiskTakenForNew, message).with_notes(labelled(ways)))
@@ -74,13 +75,15 @@ pub(crate) fn keep_refusal(error: CommandError, inputs: &NodeInputs, wanted: &De
     let peers = RunningPeers::query(inputs, wanted).unwrap_or_default();
     let mut ways = if peers.has_leader && peers.with_new_disk.is_empty() {
         let (pod, flag) = (&inputs.node.pod, inputs.namespace_flag());
-        vec![format!("the other nodes have had a leader, so set it, and run `kubectl delete pod {pod}{flag}`")]
+        vec![format!(
+            "the other nodes have had a leader, so set `formed: true`, and run `kubectl delete pod {pod}{flag}`"
+        )]
     } else {
-        steps_with_stop(inputs, ", and only then set it", NEW_QUORUM_ADVICE)
+        steps_with_stop(inputs, ", and only then set `formed: true`", NEW_QUORUM_ADVICE)
     };
     if inputs.node.namespace.is_none() {
         let note = inputs.run_folder.join(UNMARKED_FILE);
-        ways.push(format!("outside Kubernetes, delete {} in place of the pod", note.display()));
+        ways.push(format!("outside Kubernetes, delete {} instead of the pod", note.display()));
     }
     error.with_notes(labelled(ways)).with_notes(Vec::from_iter(warning))
 }

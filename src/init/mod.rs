@@ -40,9 +40,9 @@ use crate::{cluster, node};
   kraftlet init                                     # in a pod
   POD_NAME=kafka-0 kraftlet init --settings cluster.yaml
 
-Exit codes: 0 done; 1 may succeed if tried again; 2 a person must change something; 64 wrong settings or usage. \
-If a run ends with 1, 2 or 64 before its first step, it has written nothing except the key of a pending request to \
-cert-manager, and notes in the run folder on what other nodes have reported.")]
+Exit codes: 0 done; 1 may succeed if tried again; 2 manual action is required; 64 wrong settings or usage. If the \
+command exits with 1, 2 or 64 before its first step, it has written nothing except the key of a pending request to \
+cert-manager, and files in the run folder that record what other nodes have reported.")]
 pub struct InitArgs {
     #[command(flatten)]
     inputs: InputArgs,
@@ -50,8 +50,8 @@ pub struct InitArgs {
     /// not exist, the built-in jar is used [default: /usr/share/kraftlet/ssl-engine.jar]
     #[arg(long, env = "KRAFTLET_ENGINE_JAR", value_name = "FILE")]
     engine_jar: Option<PathBuf>,
-    /// Copy jmx-agent.jar and jmx-rules.yaml from this folder to the run folder. The injection sets it if a variable of
-    /// Kafka's container names one of them there
+    /// Copy jmx-agent.jar and jmx-rules.yaml from this folder to the run folder. The injection sets this option if a
+    /// variable of Kafka's container refers to one of these files in the run folder
     #[arg(long, env = cluster::JMX_EXPORTER_VARIABLE, value_name = "FOLDER")]
     jmx_exporter: Option<PathBuf>,
 }
@@ -147,7 +147,7 @@ fn check_still_unformatted(plan: &StoragePlan) -> Result<(), CommandError> {
     };
     let Some(dir) = plan.directories.iter().find(is_formatted) else { return Ok(()) };
     let path = dir.path.display();
-    let message = format!("another process has formatted log directory {path} since this one has started");
+    let message = format!("another process has formatted log directory {path} since this process started");
     Err(CommandError::new(Exit::Retryable, Reason::StorageRefused, message))
 }
 

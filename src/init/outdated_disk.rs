@@ -41,5 +41,8 @@ pub(crate) fn check(inputs: &NodeInputs, peers: &Peers, cause: &str) -> Result<F
         let observation = program::block_on(Exit::Retryable, query.observe())?;
         storage::check_outdated_broker(&observation, &recover).map_err(refuse)?;
     }
-    Ok(Finding::note(Reason::OutdatedDiskVerified, format!("{cause}; it cannot harm the other nodes, and catches up")))
+    Ok(Finding::note(
+        Reason::OutdatedDiskVerified,
+        format!("{cause}; this node cannot harm the other nodes, and will catch up"),
+    ))
 }

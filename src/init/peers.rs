@@ -244,7 +244,8 @@ async fn query_controller(own_id: NodeId, controller: Peer) -> QuorumQueryRespon
 /// The login for a listener; `None` if it has no SASL.
 fn login(inputs: &NodeInputs, listener: &Listener) -> Result<Option<SaslLogin>, String> {
     let name = &listener.name;
-    let missing = || format!("not queried: listener {name} needs a SASL login, and the settings have no `agent.sasl`");
+    let missing =
+        || format!("not queried: listener {name} needs SASL credentials, and the settings have no `agent.sasl`");
     listener.security_protocol.has_sasl().then(|| inputs.login.clone().ok_or_else(missing)).transpose()
 }
 
@@ -256,7 +257,7 @@ fn tls_for(host: &str, listener: &Listener, client: Option<&TlsClient>) -> Resul
     let refused = |cause: &str| format!("not queried: listener {} needs TLS, and {cause}", listener.name);
     let client = client.ok_or_else(|| refused("the certificate is not usable"))?;
     let tls = EndpointTls::new(client.clone(), host);
-    tls.map(Some).ok_or_else(|| refused(&format!("{host:?} is no valid TLS server name")))
+    tls.map(Some).ok_or_else(|| refused(&format!("{host:?} is not a valid TLS server name")))
 }
 
 /// Whether the peer has rejected the certificate or the login of this node.
@@ -302,7 +303,7 @@ mod tests {
                 "SSL",
                 "kafka 1",
                 Some(&client),
-                Err("not queried: listener CONTROLLER needs TLS, and \"kafka 1\" is no valid TLS server name"),
+                Err("not queried: listener CONTROLLER needs TLS, and \"kafka 1\" is not a valid TLS server name"),
             ),
         ] {
             let text = format!("{{name: CONTROLLER, port: 9093, for: [controllers], securityProtocol: {protocol}}}");

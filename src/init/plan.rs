@@ -64,7 +64,7 @@ impl InitPlanner<'_> {
             && let Some(step) = plan_snapshot_repair(&log_dirs.wanted.metadata_log_dir)
         {
             let message =
-                "the metadata snapshot had lost SCRAM logins whose deletion would crash Kafka, and is repaired";
+                "the metadata snapshot was repaired: it had lost SCRAM credentials whose deletion would crash Kafka";
             storage.notes.push(Finding::warning(Reason::DeclarationNotApplied, message.to_owned()));
             storage.steps.push(step);
         }

@@ -40,13 +40,13 @@ pub(super) fn plan_with_scram_users(
     for (ScramUserSettings { name, mechanism, .. }, error) in missing {
         if plan.may_begin_log {
             let advice = format!(
-                "this node may begin the metadata log, so provide the password, or remove {name} from scramUsers"
+                "this node may initialize the metadata log, so provide the password, or remove {name} from scramUsers"
             );
             return Err(error.with_advice(&advice));
         }
         let message = format!(
-            "scramUsers: {}; this node starts without it, but that revokes no login; to revoke it, run \
-             /run/kraftlet/kafka configs --alter --user {name} --delete-config {mechanism}",
+            "scramUsers: {}; this node starts without the password, but the user's SASL credentials are not revoked; \
+             to revoke them, run /run/kraftlet/kafka configs --alter --user {name} --delete-config {mechanism}",
             error.message()
         );
         plan.notes.push(Finding::warning(error.reason(), message));
@@ -58,7 +58,7 @@ fn credential(user: &ScramUserSettings, cluster_id: &ClusterId) -> Result<ScramC
     let mechanism = mechanism(user)?;
     let password = read_password(user.password_file.as_ref())?;
     if is_placeholder(&password, |_| false) {
-        let message = format!("{}: the password is a placeholder that nothing has replaced", user.password_file);
+        let message = format!("{}: the password is a placeholder that was not replaced", user.password_file);
         return Err(CommandError::new(Exit::Usage, Reason::PasswordIsPlaceholder, message));
     }
     let salt = kafka::deterministic_salt(cluster_id, mechanism, &user.name);

@@ -29,7 +29,7 @@ pub(crate) fn check_unlocked(inputs: &NodeInputs) -> Result<(), CommandError> {
         return Ok(());
     };
     let message = format!(
-        "log directory {} is locked by a running Kafka, such as that of a pod that was deleted with force",
+        "log directory {} is locked by a running Kafka, for example in a pod that was force-deleted",
         path.display()
     );
     Err(CommandError::new(Exit::Retryable, Reason::LogDirLocked, message))
@@ -78,11 +78,11 @@ pub(crate) fn plan(
 
 fn new_cluster_note(inputs: &NodeInputs) -> Finding {
     let message = if inputs.cluster.identity.is_some() {
-        "the cluster is taken for a new one: it is not recorded as formed, and no other node has shown committed \
-         metadata; the webhook records that when the quorum has a leader"
+        "the cluster is treated as new: it is not marked as formed, and no other node has reported committed metadata; \
+         the webhook marks it as formed when the quorum has a leader"
     } else {
-        "the cluster is taken for a new one: the settings have `formed: false`, and no other node has shown \
-         committed metadata; without the webhook, set `formed: true` when it runs"
+        "the cluster is treated as new: the settings have `formed: false`, and no other node has reported committed \
+         metadata; without the webhook, set `formed: true` once the cluster is running"
     };
     Finding::note(Reason::ClusterNotMarkedFormed, message)
 }
@@ -123,7 +123,9 @@ fn check_broker_disk(
 
     // After the recovery of a static quorum, `wanted.formation` does not show this setting.
     if inputs.is_loss_accepted() {
-        let message = format!("{subject}, and Kafka starts without a check of its partitions, as the settings accept");
+        let message = format!(
+            "{subject}, and Kafka starts without a check of its partitions, because the settings accept the loss"
+        );
         return Ok(Some(Finding::note(Reason::EmptyDiskLossAccepted, message)));
     }
     if storage::is_new_cluster(found, wanted, responses) {

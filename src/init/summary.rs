@@ -42,5 +42,5 @@ fn certificate_line(checked: &CheckedCertificate) -> String {
     let action = if checked.is_kept { "kept" } else { "installed" };
     let short = leaf.fingerprint().short();
     let end = rfc3339(leaf.not_after());
-    format!("certificate {}: {action} leaf {short} of {}, valid until {end:.0}", checked.name, leaf.subject())
+    format!("certificate {}: {action} certificate {short} for {}, valid until {end:.0}", checked.name, leaf.subject())
 }
