@@ -49,7 +49,7 @@ fn text_with_nul_is_refused() {
         let utf_32 = format!("\u{feff}{clean}").chars().map(u32::from).flat_map(u32::to_le_bytes).collect();
         for bytes in [utf_16, utf_32] {
             fs::write(cluster.path(file), bytes).unwrap();
-            assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &[file, "a NUL", "saved as UTF-8"]);
+            assert_exit(&cluster.init(&[POD_VARIABLE]), 64, &[file, "a NUL", "save the file as UTF-8"]);
         }
     }
 }
@@ -84,7 +84,7 @@ fn characters_that_look_like_others_are_named() {
     fs::create_dir(cluster.path("properties")).unwrap();
     fs::write(cluster.path("properties/all.properties"), "a.b=Zürich\nc.d=e \n\u{feff}f.g=h\n").unwrap();
     let printed = explained(&cluster);
-    for want in ["Kafka reads it as ISO-8859-1", "the value ends with a blank", "a byte order mark (U+FEFF)"] {
+    for want in ["Kafka reads it as ISO-8859-1", "the value ends with whitespace", "a byte order mark (U+FEFF)"] {
         assert!(printed.contains(want), "want {want} in\n{printed}");
     }
 }

@@ -14,7 +14,7 @@ fn cluster_without_password(flags: &[&str]) -> LocalCluster {
 fn assert_starts_with_warning(cluster: &LocalCluster, pod: &str) {
     let output = cluster.init(&[("POD_NAME", pod)]);
     assert_exit(&output, 0, &[]);
-    assert!(text(&output.stdout).contains("revokes no login"), "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains("SASL credentials are not revoked"), "{}", text(&output.stdout));
 }
 
 #[test]

@@ -123,7 +123,8 @@ async fn brokers_do_not_move_to_a_listener_that_demotes_them() {
     let after = listeners(&[CONTROLLER, swapped[0], swapped[1]]) + trust;
 
     let named = |settings: &str| format!("{settings}superUsers: ['User:CN=events-node']");
-    assert_stages("would be User:CN=events-node", &[&before, &named(&before), &named(&after), &after]).await;
+    assert_stages("would authenticate as User:CN=events-node", &[&before, &named(&before), &named(&after), &after])
+        .await;
 }
 
 #[tokio::test]
@@ -132,7 +133,12 @@ async fn tls_is_switched_on_in_the_stages_of_the_guide() {
         + &listeners(&[CONTROLLER, "name: PLAINTEXT, port: 9092, for: [brokers, clients]"]);
     let plain = with_tls.replace("]}", "], securityProtocol: PLAINTEXT}");
     assert_refused(&plain, &with_tls, "listeners[].securityProtocol").await;
-    assert_refused(&plain, &plain.replace("none", "standard"), "authorizer: some nodes would be User:ANONYMOUS").await;
+    assert_refused(
+        &plain,
+        &plain.replace("none", "standard"),
+        "authorizer: some nodes would authenticate as User:ANONYMOUS",
+    )
+    .await;
     let blocks = include_str!("../../docs/adopt/README.md").split("```yaml\n").skip(1);
     let steps =
         Vec::from_iter(blocks.map(|block| format!("   authorizer: none\n{}", block.split("```").next().unwrap())));
@@ -204,12 +210,12 @@ async fn service_changes_with_a_new_pool() {
     assert_refused(OWN_ID, &format!("{OWN_ID}\nname: other"), "name would change").await;
     let pool = "{statefulSet: new, service: other, roles: [broker, controller], replicas: 3, nodeIds: {first: 1000}}";
     let both = with_replicas(3).replace("}]", &format!("}}, {pool}]"));
-    assert_stages("add the new ones first", &["", &both, &format!("pools: [{pool}]")]).await;
+    assert_stages("add the new controllers first", &["", &both, &format!("pools: [{pool}]")]).await;
 }
 
 #[tokio::test]
 async fn refusal_of_voters_names_the_next_step() {
-    assert_stages("go to 2 first", &["", &with_replicas(2), &with_replicas(1)]).await;
+    assert_stages("scale to 2 first", &["", &with_replicas(2), &with_replicas(1)]).await;
     assert_refused("", &with_replicas(1), "kubectl kraftlet remove events in its namespace").await;
 }
 
@@ -271,7 +277,7 @@ async fn admitted_change_names_what_it_does_not_do() {
         ("", "agent: {ordersPort: 9651}", "agent.ordersPort"),
         ("", "bindHost: '{podIp}'", "bindHost"),
         ("", &with_replicas(3).replace('3', "3, rack: a"), "pools[].rack"),
-        ("", &listeners(&[CONTROLLER, INTERNAL]), "use two commits"),
+        ("", &listeners(&[CONTROLLER, INTERNAL]), "make two changes"),
         ("", &listeners_with("9092", "9192"), "the change of port"),
         ("", "properties: {all: {offsets.topic.num.partitions: 5}}", "offsets.topic.num.partitions has no effect"),
         ("", "properties: {all: {listener.name.internal.ssl.enabled.protocols: TLSv1.2}}", "between old and new nodes"),
@@ -364,7 +370,7 @@ async fn commit_that_affects_other_clients_must_be_accepted() {
         (with_right("a").replace("]}]", "], keepAcls: true}]"), false),
     ] {
         assert_eq!(
-            commit(&old, open).await.unwrap().concat().contains("opens the topic \"a\" to all"),
+            commit(&old, open).await.unwrap().concat().contains("opens the topic \"a\" to everyone"),
             is_warned,
             "{old}"
         );
@@ -446,7 +452,7 @@ async fn right_that_matches_no_client_gets_a_warning() {
         ("principal: 'User:CN=a', groups: ['a,b']", "", true),
     ] {
         let warnings = commit(more, &format!("{more}clients: {{allow: [{{{entry}}}]}}")).await.unwrap().concat();
-        assert_eq!(warnings.contains("clients.allow: the entry of the principal (User:"), want, "{entry}: {warnings}");
+        assert_eq!(warnings.contains("clients.allow: the entry for the principal (User:"), want, "{entry}: {warnings}");
     }
 }
 

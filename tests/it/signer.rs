@@ -233,7 +233,7 @@ fn allowed_name_that_could_never_match_is_a_usage_error() {
         let mut signer = Command::new(env!("CARGO_BIN_EXE_kraftlet"));
         let output = signer.env_clear().args(["signer", "--allowed-name", value]).output().unwrap();
         let error = String::from_utf8(output.stderr).unwrap();
-        assert!(error.contains("invalid value") && error.contains("want "), "{value}: {error}");
+        assert!(error.contains("invalid value") && error.contains("expected "), "{value}: {error}");
     }
 }
 

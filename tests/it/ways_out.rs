@@ -141,7 +141,7 @@ fn used_new_disk_is_not_advised_a_new_pod() {
     cluster.edit("formed: false", "formed: true");
     let _agent = run_agent(&cluster, "demo-2");
 
-    let message = init(&cluster, "demo-0", 1, &["[EmptyDiskTakenForNew]", "give them empty disks again"]);
+    let message = init(&cluster, "demo-0", 1, &["[EmptyDiskTakenForNew]", "give those pods empty disks again"]);
     assert!(!message.contains("delete pod"), "{message}");
     add_printed_entry(&cluster, &message);
     init(&cluster, "demo-0", 0, &[]);
@@ -187,7 +187,8 @@ fn dropped_directory_is_refused_until_it_returns() {
             let cluster = with_two_dirs(flags);
             set_log_dirs(&cluster, &log_dirs(&cluster, kept));
             let before = cluster.files("pods/demo-0/data");
-            let message = init(&cluster, "demo-0", code, &["[LogDirsChanged]", "second, which the settings lack"]);
+            let message =
+                init(&cluster, "demo-0", code, &["[LogDirsChanged]", "second, which is missing from the settings"]);
             assert!(message.find("logDirs: [") < message.find("formatEmptyDiskOf"), "{message}");
             assert_eq!(cluster.files("pods/demo-0/data"), before);
 
@@ -202,7 +203,7 @@ fn dropped_first_directory_is_noticed_on_the_second() {
     let cluster = with_two_dirs(&[]);
     fs::rename(cluster.path("pods/demo-0/data"), cluster.path("unmounted")).unwrap();
     set_log_dirs(&cluster, &log_dirs(&cluster, &["second"]));
-    init(&cluster, "demo-0", 1, &["[LogDirsChanged]", "data, which the settings lack"]);
+    init(&cluster, "demo-0", 1, &["[LogDirsChanged]", "data, which is missing from the settings"]);
 }
 
 #[test]

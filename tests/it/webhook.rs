@@ -198,11 +198,11 @@ async fn oversized_review_is_rejected_before_it_is_parsed() {
         assert_eq!((code, response.as_str()), (400, want));
     };
     let (code, response) = send_review(at, b"", Some(100_000_000)).await;
-    assert!(code == 413 && response.contains("want at most 3145728 bytes"), "{code} {response}");
+    assert!(code == 413 && response.contains("expected at most 3145728 bytes"), "{code} {response}");
     let bomb = review(&json!(vec![json!({"": 0}); 20_000]));
     assert!(bomb.len() < 200_000);
     let (code, response) = send_review(at, &bomb, None).await;
-    assert!(code == 400 && response.ends_with("bytes in memory; want at most 12582912\n"), "{code} {response}");
+    assert!(code == 400 && response.ends_with("bytes in memory, expected at most 12582912\n"), "{code} {response}");
     let (code, response) = send_review(at, &b"[".repeat(1_000_000), None).await;
     assert!(code == 400 && response.starts_with("the review would take 193000000 bytes"), "{code} {response}");
     refused(

@@ -90,7 +90,7 @@ fn name_below_constraints_is_kept_by_the_settings() {
     let next = limited_to("cluster.local");
     let bench = start(&next, "");
     let printed = rotate_ca(&bench, "--to own --dry-run", 0);
-    assert!(announced(&printed).contains(full_name) && printed.contains(".names of the settings"), "{printed}");
+    assert!(announced(&printed).contains(full_name) && printed.contains(".names in the settings"), "{printed}");
 
     confirm(&bench, &printed);
     set_names(&bench, full_name);

@@ -73,7 +73,7 @@ fn unusable_input_changes_nothing() {
         (without_names(&first), "no subject is allowed"),
         (users_secret(SECRET, &half, &[]), "the key does not belong"),
         (users_secret(SECRET, &TestCa { certificate: String::new(), ..company_ca() }, &[]), "has no tls.crt"),
-        (users_secret(SECRET, &second, &[&first]), "ca.crt has neither"),
+        (users_secret(SECRET, &second, &[&first]), "ca.crt contains neither"),
         (users_secret(SECRET, &self_signed(&expired), &[]), "is valid only from"),
         (users_secret(SECRET, &self_signed(&CertificateParams::default()), &[]), "is not a CA"),
         (without_names(&second), "no subject is allowed"),
@@ -218,7 +218,7 @@ fn retired_key_returns_only_when_confirmed() {
     complete_rotation(&bench, &copy_path(SECRET));
 
     overwrite(&bench, &first, &[]);
-    let refusal = await_refusal(&bench, "has been retired");
+    let refusal = await_refusal(&bench, "and with it a retired key");
     expect(&bench, &second, &[&second]);
 
     confirm(&bench, &refusal);
@@ -290,6 +290,6 @@ fn rebuilt_copy_retires_the_key_of_an_old_backup() {
     expect(&bench, &second, &[&second]);
 
     overwrite(&bench, &first, &[]);
-    await_refusal(&bench, "has been retired");
+    await_refusal(&bench, "and with it a retired key");
     expect(&bench, &second, &[&second]);
 }

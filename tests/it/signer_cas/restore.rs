@@ -52,7 +52,7 @@ impl Backup {
     fn expect_stages_to(&self, bench: &SignerTestBench, new: &TestCa) {
         expect(bench, &self.ca, &[&self.ca, new]);
         overwrite(bench, &self.retired, &[]);
-        await_refusal(bench, "has been retired");
+        await_refusal(bench, "and with it a retired key");
 
         complete_rotation(bench, &copy_path(SECRET));
         expect(bench, new, &[new]);

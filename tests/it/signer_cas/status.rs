@@ -143,7 +143,10 @@ fn long_wait_shows_in_status_doctor_and_metrics() {
     store_issuer(&bench, &second, &[&root]);
     assert_eq!(wait_for("the metric", || days_until(&bench, "CaRotationUnfinished")), 365);
     let cause = finding(&bench, "CaRotationUnfinished")["cause"].to_string();
-    assert!(cause.contains("because clients") && cause.contains("rotate-ca ends the wait"), "{cause}");
+    assert!(
+        cause.contains("because clients") && cause.contains("to finish sooner, run kubectl kraftlet rotate-ca"),
+        "{cause}"
+    );
 
     let cluster = cluster_with_signer();
     cluster.objects.put(TRUST, bench.objects.get(TRUST).unwrap());

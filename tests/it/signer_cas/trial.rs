@@ -70,7 +70,7 @@ fn next_ca_that_fails_changes_nothing() {
         (&issuer_below(&issuing), vec![&issuing, &root], "pathlen:0"),
         (&issuer_below(&limited), vec![&limited], "do not allow the DNS name \"kafka-0."),
         (&issuer_below(&root), vec![], "the certificate of CN=company is missing"),
-        (&issuer_below(&company_ca()), vec![&root], "is not by the key of"),
+        (&issuer_below(&company_ca()), vec![&root], "was not made with the key of"),
         (&first, vec![], "the certificate of CN=company is missing"),
     ] {
         store_issuer(&bench, ca, &above);

@@ -17,7 +17,7 @@ fn key_that_is_deleted_everywhere_does_not_return() {
     expect(&bench, &second, &[&second]);
 
     overwrite(&bench, &first, &[]);
-    await_refusal(&bench, "has been retired");
+    await_refusal(&bench, "and with it a retired key");
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn order_removes_the_users_key_from_the_copy() {
     assert!(bench.objects.get(&copy_path(SECRET)).unwrap()["data"]["tls.key"].is_null());
 
     overwrite(&bench, &first, &[]);
-    await_refusal(&bench, "has been retired");
+    await_refusal(&bench, "and with it a retired key");
     assert_eq!(bench.fetch().unwrap().anchors(), ordered.anchors());
 }
 
@@ -64,7 +64,7 @@ fn key_that_is_deleted_while_no_signer_runs_is_retired() {
     expect(&bench, &second, &[&second]);
 
     overwrite(&bench, &first, &[]);
-    await_refusal(&bench, "has been retired");
+    await_refusal(&bench, "and with it a retired key");
 }
 
 #[test]

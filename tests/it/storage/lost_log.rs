@@ -91,9 +91,9 @@ fn lost_log_is_reported_with_the_remaining_files() {
     let message = error_chain(&refusals[0]).replace(root.path().to_str().unwrap(), "<root>");
     assert_eq!(
         message,
-        "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: __cluster_metadata-0 has quorum-state, \
-         which Kafka writes only beside a log segment (*.log), so its log was deleted, but no leader has confirmed that \
-         the others hold all its records (none was queried)"
+        "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: __cluster_metadata-0 has \
+         quorum-state, which Kafka writes only beside a log segment (*.log), so its log was deleted, but no leader has \
+         confirmed that the other voters hold all its records (none was queried)"
     );
 }
 
@@ -134,7 +134,10 @@ fn empty_file_is_named_with_its_remedy() {
         let refusals = make_plan(&wanted, &[], &mut TestDirectoryIds(9)).err().unwrap_or_default();
         assert_eq!(refusals.len(), usize::from(remedy.is_some()), "{empty}");
         if let Some(remedy) = remedy {
-            let want = format!("{} is empty, and Kafka would end at it; {remedy}", folder.join(empty).display());
+            let want = format!(
+                "{} is empty, and Kafka would exit when it reads the file; {remedy}",
+                folder.join(empty).display()
+            );
             assert!(error_chain(&refusals[0]).starts_with(&want), "{refusals:?}");
         }
     }

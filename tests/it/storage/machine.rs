@@ -166,8 +166,8 @@ fn a_directory_that_may_not_be_written_is_refused_by_name() {
         assert_eq!(
             refusals.iter().map(ToString::to_string).collect::<Vec<_>>(),
             [format!(
-                "log directory {path} is not formatted and {path} belongs to {uid}:{gid} with mode 0555; want it \
-                 writable for this process, {uid}:{gid}"
+                "log directory {path} is not formatted and {path} belongs to {uid}:{gid} with mode 0555; make it \
+                 writable for this process, which runs as {uid}:{gid}"
             )]
         );
         // The directory cannot even be read.

@@ -59,24 +59,24 @@ const MATCHING_META_PROPERTIES: &str = "version=1\ncluster.id=WoNHcZcVRoKp7mPTt0
 fn log_dir_with_another_identity_is_refused() {
     check(
         |root, _| meta(root, "data-1", "version=1\ncluster.id=WoNHcZcVRoKp7mPTt0CfJQ\nnode.id=2\n"),
-        &[("LogDirNodeIdMismatch", "log directory <root>/data-1 belongs to node.id 2; want 1")],
+        &[("LogDirNodeIdMismatch", "log directory <root>/data-1 belongs to node.id 2, expected 1")],
     );
     check(
         |root, _| meta(root, "data-0", "version=1\ncluster.id=other\nnode.id=7\n"),
         &[
             (
                 "LogDirClusterIdMismatch",
-                "log directory <root>/data-0 belongs to cluster.id other; want WoNHcZcVRoKp7mPTt0CfJQ",
+                "log directory <root>/data-0 belongs to cluster.id other, expected WoNHcZcVRoKp7mPTt0CfJQ",
             ),
-            ("LogDirNodeIdMismatch", "log directory <root>/data-0 belongs to node.id 7; want 1"),
+            ("LogDirNodeIdMismatch", "log directory <root>/data-0 belongs to node.id 7, expected 1"),
         ],
     );
     check(
         |root, _| meta(root, "data-1", &format!("{MATCHING_META_PROPERTIES}directory.id=AAAAAAAAAAAAAAAAAAAAAQ\n")),
         &[(
             "DirectoryIdReserved",
-            "log directory <root>/data-1 has directory.id AAAAAAAAAAAAAAAAAAAAAQ, which Kafka reserves; want one of \
-             its own",
+            "log directory <root>/data-1 has directory.id AAAAAAAAAAAAAAAAAAAAAQ, which Kafka reserves; expected an id \
+             that is unique to this directory",
         )],
     );
     check(
@@ -86,8 +86,8 @@ fn log_dir_with_another_identity_is_refused() {
         },
         &[(
             "DirectoryIdDuplicate",
-            "log directories <root>/data-0 and <root>/data-1 have the same directory.id AQEBAQEBAQEBAQEBAQEBAQ; want \
-             one each: one is a copy",
+            "log directories <root>/data-0 and <root>/data-1 have the same directory.id AQEBAQEBAQEBAQEBAQEBAQ, so one \
+             of them is a copy; expected a unique id for each",
         )],
     );
 }
@@ -100,8 +100,8 @@ fn example_cluster_id_is_refused_only_for_a_new_cluster() {
         &[(
             "ClusterIdNotUnique",
             "neither `formed: true` in the settings nor a formatted log directory shows that the cluster exists, and a \
-             new one cannot have this id: cluster id MkU3OEVBNTcwNTJENDM2Qk is the example of Confluent's cp-all-in-one, \
-             so other clusters have it; want one of your own",
+             new cluster cannot have this id: cluster id MkU3OEVBNTcwNTJENDM2Qk is the example from Confluent's \
+             cp-all-in-one, so other clusters use it too: generate your own id",
         )],
     );
     for (id, note) in [(EXAMPLE, Some("ClusterIdNotUnique")), ("my cluster", None), ("-EXY6aqzQY", None)] {
@@ -137,8 +137,8 @@ fn example_cluster_id_is_refused_only_for_a_new_cluster() {
 #[test]
 fn broker_from_zookeeper_is_kept_only_after_its_migration() {
     let version_0 = "version=0\nbroker.id=1\ncluster.id=WoNHcZcVRoKp7mPTt0CfJQ\n";
-    let not_migrated = "log directory <root>/data-1 is from a broker with ZooKeeper (meta.properties has version 0), and \
-                        <root>/data-0 has no __cluster_metadata-0; want a broker that was migrated to KRaft";
+    let not_migrated = "log directory <root>/data-1 is from a broker with ZooKeeper (meta.properties has version 0), \
+                        and <root>/data-0 has no __cluster_metadata-0; migrate the broker to KRaft first";
     check(|root, _| meta(root, "data-1", version_0), &[("MetaPropertiesFromZooKeeper", not_migrated)]);
 
     let migrate = |root: &Path, wanted: &mut DesiredStorage, text: &str| {
@@ -149,7 +149,7 @@ fn broker_from_zookeeper_is_kept_only_after_its_migration() {
     };
     check(
         |root, wanted| migrate(root, wanted, &version_0.replace("broker.id=1", "broker.id=2")),
-        &[("LogDirNodeIdMismatch", "log directory <root>/data-1 belongs to node.id 2; want 1")],
+        &[("LogDirNodeIdMismatch", "log directory <root>/data-1 belongs to node.id 2, expected 1")],
     );
     let root = tempfile::tempdir().unwrap();
     let mut wanted = wanted(root.path(), "4.4.0");
@@ -171,7 +171,7 @@ fn unreadable_meta_properties_is_refused() {
         (
             "version=2\n",
             "MetaPropertiesFromNewerKafka",
-            "meta.properties has version 2, from a newer Kafka; want version 1",
+            "meta.properties has version 2 (from a newer Kafka), expected version 1",
         ),
     ] {
         let want = format!("the identity of log directory <root>/data-1 is unknown: {want}");
@@ -180,7 +180,7 @@ fn unreadable_meta_properties_is_refused() {
     let file = |path: &str, what: &str| format!("<root>/{path} {what}");
     check(
         |root, _| write_file(root.join("data-1/meta.properties"), &vec![b'#'; (1 << 20) + 1]),
-        &[("StorageFileTooLarge", &file("data-1/meta.properties", "has 1048577 bytes; want at most 1048576"))],
+        &[("StorageFileTooLarge", &file("data-1/meta.properties", "has 1048577 bytes, expected at most 1048576"))],
     );
     check(
         |root, _| {
@@ -198,7 +198,10 @@ fn unreadable_meta_properties_is_refused() {
         },
         &[(
             "StorageFileIsLink",
-            &file("data-1/meta.properties", "is a symbolic link to ../elsewhere; want the file itself"),
+            &file(
+                "data-1/meta.properties",
+                "is a symbolic link to ../elsewhere; replace the link with the file itself",
+            ),
         )],
     );
 }
@@ -207,14 +210,14 @@ fn unreadable_meta_properties_is_refused() {
 fn log_dir_that_is_not_a_separate_directory_is_refused() {
     check(
         |root, _| write_file(root.join("data-1"), b""),
-        &[("LogDirNotADirectory", "log directory <root>/data-1: <root>/data-1 is a file; want a directory")],
+        &[("LogDirNotADirectory", "log directory <root>/data-1: <root>/data-1 is a file, expected a directory")],
     );
     check(
         |root, wanted| {
             write_file(root.join("data-1"), b"");
             wanted.log_dirs[1] = root.join("data-1/kafka");
         },
-        &[("LogDirNotADirectory", "log directory <root>/data-1/kafka: <root>/data-1 is a file; want a directory")],
+        &[("LogDirNotADirectory", "log directory <root>/data-1/kafka: <root>/data-1 is a file, expected a directory")],
     );
     check(
         |root, _| symlink("not-mounted", root.join("data-1")).unwrap(),
@@ -258,8 +261,8 @@ fn foreign_entries_are_refused_for_brokers_only() {
         &[(
             "LogDirIsVolumeRoot",
             "log directory <root>/data-1 holds lost+found, so it is the root of a file system, and a broker accepts \
-             topic partitions only; new cluster: use a sub-directory, for example <root>/data-1/kafka; cluster with \
-             data: add an init container that runs rmdir on lost+found",
+             topic partitions only; for a new cluster, use a subdirectory such as <root>/data-1/kafka; for a cluster \
+             with data, add an init container that runs rmdir on lost+found",
         )],
     );
     // It is found after any number of other entries.
@@ -273,9 +276,9 @@ fn foreign_entries_are_refused_for_brokers_only() {
         &[
             (
                 "LogDirIsVolumeRoot",
-                "log directory <root>/data-1 holds lost+found, so it is the root of a file system, and a broker accepts \
-                 topic partitions only; new cluster: use a sub-directory, for example <root>/data-1/kafka; cluster with \
-             data: add an init container that runs rmdir on lost+found",
+                "log directory <root>/data-1 holds lost+found, so it is the root of a file system, and a broker \
+                 accepts topic partitions only; for a new cluster, use a subdirectory such as <root>/data-1/kafka; for \
+                 a cluster with data, add an init container that runs rmdir on lost+found",
             ),
             (
                 "LogDirContentUnexpected",
@@ -365,8 +368,8 @@ fn unusable_checkpoints_are_refused() {
         },
         &[(
             "LogDirFromNewerKafka",
-            "<root>/data-0 was formatted by Kafka 4.4 or newer, whose layout Kafka 4.3.1 does not read; want 4.4 at \
-             least",
+            "<root>/data-0 was formatted by Kafka 4.4 or newer, whose layout Kafka 4.3.1 cannot read; use Kafka 4.4 or \
+             newer",
         )],
     );
     check(
@@ -376,7 +379,8 @@ fn unusable_checkpoints_are_refused() {
         },
         &[(
             "StorageFileIsLink",
-            "<root>/data-0/__cluster_metadata-0 is a symbolic link to /etc/passwd; want the file itself",
+            "<root>/data-0/__cluster_metadata-0 is a symbolic link to /etc/passwd; replace the link with the file \
+             itself",
         )],
     );
     check(
@@ -387,7 +391,10 @@ fn unusable_checkpoints_are_refused() {
             })
             .unwrap()
         },
-        &[("TemporaryFileBlocked", "<root>/data-0/meta.properties.tmp is a symbolic link; want nothing there")],
+        &[(
+            "TemporaryFileBlocked",
+            "<root>/data-0/meta.properties.tmp is a symbolic link; expected nothing at this path",
+        )],
     );
 }
 
@@ -463,12 +470,12 @@ fn initial_voters_must_match_the_settings_until_first_start() {
     let id_of = |number| id(number).to_string();
     let list = |own| format!("1@{},2@{},3@{}", id_of(own), id_of(102), id_of(103));
     let differs = format!(
-        "log directory <root>/data-0 has directory.id {}; want {}, the id of initial voter 1 in the settings",
+        "log directory <root>/data-0 has directory.id {}, expected {}, the id of initial voter 1 in the settings",
         id_of(111),
         id_of(101)
     );
     let voters_differ =
-        format!("<root>/{SNAPSHOT} contains the voters {}; want {} as in the settings", list(111), list(101));
+        format!("<root>/{SNAPSHOT} contains the voters {}, expected {} as in the settings", list(111), list(101));
     check(
         |_, wanted| {
             wanted.initial_voters = other.clone();
@@ -517,8 +524,8 @@ fn unwritable_log_dir_is_refused_with_owner_and_mode() {
         let access = access(found);
         (access.write, access.uid, access.gid, access.mode) = (WriteAccess::Denied, 0, 0, 0o755);
     });
-    let want = "log directory <root>/data-1 is not formatted and <root>/data-1 belongs to 0:0 with mode 0755; want it \
-                writable for this process, 1000:1001";
+    let want = "log directory <root>/data-1 is not formatted and <root>/data-1 belongs to 0:0 with mode 0755; make it \
+                writable for this process, which runs as 1000:1001";
     compare(refusals, root.path(), &[("LogDirNotWritable", want)]);
     let (root, refusals) = refusals_with_access(|found, access| {
         access(found).free_bytes = 8191;
@@ -531,8 +538,8 @@ fn unwritable_log_dir_is_refused_with_owner_and_mode() {
         refusals,
         root.path(),
         &[
-            ("DiskFull", &format!("{no_room} 8191 bytes free; want 8192")),
-            ("DiskFull", &format!("{no_room} 1 files free; want 2")),
+            ("DiskFull", &format!("{no_room} 8191 bytes free, expected at least 8192")),
+            ("DiskFull", &format!("{no_room} 1 files free, expected at least 2")),
         ],
     );
 }
@@ -550,7 +557,7 @@ fn root_is_refused_if_kafka_runs_as_another_user() {
     }
     let refusals = plan_storage(&found, &wanted, &[], || TestDirectoryIds(0).fresh(), now()).unwrap_err();
     let want = "log directory <root>/data-1 is not formatted and <root> belongs to uid 1000, but this process is \
-                root, and Kafka could not use what root writes there; want this process to run as uid 1000";
+                root, and Kafka could not use what root writes there; run this process as uid 1000";
     compare(refusals, root.path(), &[("LogDirOwnerMismatch", want)]);
 }
 
@@ -722,8 +729,8 @@ fn lost_metadata_disk_is_detected_by_another_log_dir() {
     format_disk(&wanted);
     fs::rename(root.path().join("data-0"), root.path().join("lost")).unwrap();
     let want = "metadata log directory <root>/data-0 of node.id 1 holds no metadata log: <root>/data-1 of the same \
-                node has been in use, so the cluster has formed, but no leader has confirmed that the others hold \
-                all its records (controller 2: connection refused; controller 3: not the leader)";
+                node has been in use, so the cluster has formed, but no leader has confirmed that the other voters \
+                hold all its records (controller 2: connection refused; controller 3: not the leader)";
     let answers = [(2, "connection refused"), (3, "not the leader")];
     let answers = answers.map(|(from, why)| QuorumQueryResponse {
         node_id: node(from),

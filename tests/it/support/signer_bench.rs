@@ -68,7 +68,8 @@ impl Drop for SignerTestBench {
 pub(crate) fn port_in(log: &mut impl BufRead) -> u16 {
     let mut text = String::new();
     while log.read_line(&mut text).unwrap() > 0 {
-        if let Some((_, port)) = text.split_once("listens on port ") {
+        // The second text is from an earlier release.
+        if let Some((_, port)) = text.split_once("is listening on port ").or(text.split_once("listens on port ")) {
             let digits = port.find(|next: char| !next.is_ascii_digit()).unwrap();
             return port[..digits].parse().unwrap();
         }

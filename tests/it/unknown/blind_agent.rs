@@ -88,14 +88,14 @@ impl Drop for AttachedAgent {
 
 #[test]
 fn blind_agent_is_ready_by_its_ports_and_never_safe() {
-    let no_key = "listener CONTROLLER uses TLS, and the agent has no usable key";
+    let no_key = "listener CONTROLLER uses TLS, but the agent has no usable key";
     for (number, (lines, ports, cause)) in (0..).zip([
         ([COMBINED, CONTROLLERS, TLS], &[9093, 9091][..], no_key),
         ([BROKER, CONTROLLERS, TLS], &[9091], no_key),
         ([COMBINED, CONTROLLERS, STRIMZI_PEM], &[9093, 9091], no_key),
         ([COMBINED, CONTROLLERS, STRIMZI_PKCS12], &[9093, 9091], no_key),
-        ([COMBINED, CONTROLLERS, SASL], &[9093, 9091], "listener CONTROLLER needs a SASL login"),
-        ([BROKER, "", PLAINTEXT], &[9091], "no address of a controller"),
+        ([COMBINED, CONTROLLERS, SASL], &[9093, 9091], "listener CONTROLLER requires SASL credentials"),
+        ([BROKER, "", PLAINTEXT], &[9091], "no controller address"),
     ]) {
         let agent = AttachedAgent::start(number, &lines);
         let mut listeners = Vec::new();

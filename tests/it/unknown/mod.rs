@@ -44,8 +44,8 @@ const NONE: &str = "-";
 fn only_complete_knowledge_permits() {
     use Source::{Partitions, Peer, Quorum};
     use TestNode::{Combined, Controller, DrainedBroker, RemovedController};
-    const OLD: &str = "s ago; want at most 30 s";
-    const FUTURE: &str = "s in the future; want at most 30 s";
+    const OLD: &str = "s ago, expected at most 30 s";
+    const FUTURE: &str = "s in the future, expected at most 30 s";
     const HIDDEN: &str = "controllers that this agent cannot query";
     const REJECTED: &str = "rejecting this agent";
     const NO_LEADER: &str = "no leader has reported recently";
@@ -56,7 +56,7 @@ fn only_complete_knowledge_permits() {
     const NO_BROKER: &str = "broker: Unknown";
     const NO_STATUS: &str = "only a leader reports this status";
     const NOT_RECENT: &str = "QuorumUnknown: the quorum was not observed in the last 30";
-    const LARGE: &str = "want at most 1048576";
+    const LARGE: &str = "expected at most 1048576";
     const INVALID: &str = "not a status document";
     #[rustfmt::skip]
     let table: [Row; 22] = [
@@ -100,9 +100,9 @@ fn only_complete_knowledge_permits() {
         ("the old CA is removed", changes::old_ca_is_removed,
             ["may still be needed by demo-1", "may still be needed", NONE, "may still be needed", NONE, NONE, NONE]),
         ("a controller's empty disk is formatted", changes::controller_is_formatted,
-            ["none was queried", "has not fetched since", "has not fetched since", "want a high watermark", "denied", NONE, NONE]),
+            ["none was queried", "has not fetched since", "has not fetched since", "waiting for a high watermark", "denied", NONE, NONE]),
         ("a broker's empty disk is formatted", changes::broker_is_formatted,
-            ["no broker responds", "no controller reports a leader", NONE, "which does not respond", NONE, NONE, NONE]),
+            ["no broker responds", "no controller reports a leader", NONE, "but that leader does not respond", NONE, NONE, NONE]),
     ];
     let mut failures = Vec::new();
     for (verdict, decide, causes) in table {

@@ -191,7 +191,7 @@ impl Deployment {
         match (defect, line.subject()) {
             (Defect::OtherRole, _) => {
                 self.set(Line { place: Place::Section("all"), ..line.clone() });
-                refusal.contains("want it in properties.all")
+                refusal.contains("move it to properties.all in the settings")
             }
             (Defect::Hidden, Some(subject)) => {
                 let hiding = before.readers(line).into_iter().filter_map(|pool| before.line_in_use(pool, subject));
