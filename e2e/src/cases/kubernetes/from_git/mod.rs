@@ -131,7 +131,7 @@ fn typo_and_revert(delivery: &mut Delivery<'_, '_>) -> Result<()> {
     let start = delivery.begin()?;
     let good = delivery.git.values.clone();
     delivery.git.values["settings"]["superUsers"] = json!(["CN=admin"]);
-    delivery.expect_refused("want <type>:<name>")?;
+    delivery.expect_refused("expected <type>:<name>")?;
     delivery.git.values = good;
     if delivery.git.tool == DeliveryTool::Helm {
         // The installation and the allowed client are the first two revisions.

@@ -52,7 +52,7 @@ fn change_to_own_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
 
     reader.follow("how-to/own-ca.md#Prerequisites")?;
     reader.follow("how-to/own-ca.md#1. Store the CA")?;
-    rotate_until("--to events-ca", "waits for User:CN=billing")?;
+    rotate_until("--to events-ca", "waiting for User:CN=billing")?;
     reader.follow(NEW_CLIENT_FILES)?;
     rotate_until("--trusted-outside", "stage 3 of 3")?;
     expect_record(reader)?;
@@ -72,7 +72,7 @@ fn change_to_own_ca(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()
 fn refuse_same_key_after_leak(reader: &PageReader<'_>) -> Result<()> {
     reader.run("openssl req -x509 -key issuer.key -subj '/DC=com/DC=example/CN=Example Kafka' -days 2000 -CA root.crt -CAkey root.key -out issuer.crt\n", "")?;
     reader.follow("how-to/own-ca.md#1. Store the CA")?;
-    reader.run("! kubectl kraftlet rotate-ca --lock-out all --timeout 2m\n", "a new key there")?;
+    reader.run("! kubectl kraftlet rotate-ca --lock-out all --timeout 2m\n", "put a CA with a new key into")?;
     expect_record(reader)
 }
 
@@ -81,7 +81,7 @@ fn restore_old_backup(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
     reader
         .run("kubectl delete secret kafka.events -n kraftlet-ca; kubectl create -f kraftlet-cas.yaml || true\n", "")?;
     let renew = "! kubectl kraftlet renew events-0 --wait\n";
-    kafka.context.eventually("the signer waits", || reader.run(renew, "has had a later CA"))?;
+    kafka.context.eventually("the signer waits", || reader.run(renew, "has used a newer CA"))?;
     expect_record(reader)?;
     reader.run(&format!("cd old; ! {CONSUME}\n"), "alert")
 }

@@ -20,9 +20,9 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     // The files of the running pods lack this line.
     kafka.upgrade_chart(&["settings: {properties: {all: {log.retention.hours: 720}}}"])?;
     let reader = PageReader::new(kafka)?;
-    kafka
-        .context
-        .eventually("the line is applied", || reader.run("kubectl kraftlet status", "properties: ... in force"))?;
+    kafka.context.eventually("the line is applied", || {
+        reader.run("kubectl kraftlet status", "properties: ... runtime, applied")
+    })?;
     let mut record = OldRecord::write(kafka)?;
     record.client(&["round-trip", "orders", "100"])?;
 

@@ -117,7 +117,7 @@ fn change_storage_class(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Resul
     kafka.kubectl(&["patch", "pv", "kafka-events-1-spare", "-p", class])?;
     let replace = format!("kubectl kraftlet replace events-1 --disk {}", disk_id(kafka, "events-1")?);
     kafka.context.eventually("events-1 can stop", || reader.run(&replace, ""))?;
-    reader.run(&format!("{replace} --confirm\n"), "events-1 votes and is in sync")?;
+    reader.run(&format!("{replace} --confirm\n"), "events-1 is a voter and is in sync")?;
 
     let class = kafka.field("pvc", "data-events-1", "{.spec.storageClassName}")?;
     kafka.context.verify_observed("the new PVC has the new class", class == "fast", &class)?;
