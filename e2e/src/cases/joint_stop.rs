@@ -15,7 +15,7 @@ use crate::harness::case::{CaseContext, CaseTag, TestCase};
 /// Kafka's `LogManager` writes it after it has closed all logs.
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
-pub(crate) const JOINT_STOP_LINE: &str = "shuts down together with all others";
+pub(crate) const JOINT_STOP_LINE: &str = "is shutting down together with all other nodes";
 
 pub(crate) fn cases() -> Vec<TestCase> {
     let case = |spec: ClusterSpec| {

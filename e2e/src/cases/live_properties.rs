@@ -43,7 +43,7 @@ fn combined(context: &CaseContext<'_>, release: &str) -> Result<()> {
     live.commit("all: {log.retention.hours: 200, min.insync.replicas: 1}")?;
     live.expect_on_brokers(RETENTION, "720000000")?;
     live.expect_on_brokers("min.insync.replicas", "1")?;
-    live.expect_status("2 lines that Kafka changes while it runs, in force")?;
+    live.expect_status("2 values that Kafka can change at runtime, applied")?;
     expect_reasons(context, &live.cluster, &[], &["RestartPending", "PropertyOverridden", "MinIsrOverridden"])?;
 
     newer_intent_wins(&live)?;
@@ -105,7 +105,7 @@ fn only_defaults_of_topics_are_live(live: &LiveCluster<'_>) -> Result<()> {
         "broker: {log.retention.hours: 200, log.cleaner.min.cleanable.ratio: '0.40', \
          log.cleaner.dedupe.buffer.size: 1073741824}, controller: {num.io.threads: 5}",
     )?;
-    live.expect_status("2 lines that Kafka changes while it runs, in force")?;
+    live.expect_status("2 values that Kafka can change at runtime, applied")?;
     live.expect_on_brokers("log.cleaner.min.cleanable.ratio", "0.4")?;
 
     for (pod, key, default) in
@@ -141,10 +141,10 @@ fn refused_value_holds_back_no_other(live: &LiveCluster<'_>) -> Result<()> {
 
 fn unused_lines_are_named(live: &LiveCluster<'_>) -> Result<()> {
     live.commit("all: {log.retention.hours: 720, log.retention.ms: 864000000}")?;
-    live.expect_status("log.retention.hours is hidden by log.retention.ms")?;
+    live.expect_status("log.retention.hours is overridden by log.retention.ms")?;
 
     live.commit("all: {log.retention.hours: 720}, combined: {message.max.bytes: 2000000}")?;
-    live.expect_status("properties.combined: message.max.bytes reaches no broker")
+    live.expect_status("properties.combined: message.max.bytes applies to no broker")
 }
 
 fn removal_waits_for_its_approval(live: &mut LiveCluster<'_>) -> Result<()> {
@@ -161,7 +161,7 @@ fn removal_waits_for_its_approval(live: &mut LiveCluster<'_>) -> Result<()> {
 
     live.cluster.stop_pod("broker-0")?;
     live.cluster.start_pod("broker-0")?;
-    live.expect_status("in force")?;
+    live.expect_status("applied")?;
 
     let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
     live.context.verify_observed(
@@ -177,7 +177,7 @@ fn limit_waits_for_its_policy(live: &LiveCluster<'_>) -> Result<()> {
     live.commit("broker: {message.max.bytes: 4000000, log.cleanup.policy: compact, log.retention.hours: 1}")?;
     live.expect(broker, "message.max.bytes", "4000000")?;
     live.approve("from delete to compact")?;
-    expect_message(live.context, broker, "half of it could delete records")?;
+    expect_message(live.context, broker, "applying only part of it could delete records")?;
     live.context
         .verify("the old policy does not get the new limit", read_config(broker, RETENTION)?.value.is_none())?;
 
@@ -197,7 +197,7 @@ fn only_a_person_shortens_a_value_by_hand(live: &LiveCluster<'_>) -> Result<()> 
 
     run_printed_command(live.context, &live.cluster, &expect_condition(live.context, broker, "PropertyOverridden")?)?;
     live.expect(broker, RETENTION, "2592000000")?;
-    live.expect_status("in force")
+    live.expect_status("applied")
 }
 
 impl<'a> LiveCluster<'a> {
@@ -208,7 +208,7 @@ impl<'a> LiveCluster<'a> {
         live.commit("all: {log.retention.hours: 100}")?;
         live.cluster.bring_up()?;
         live.cluster.start_sidecars()?;
-        live.expect_status("in force")?;
+        live.expect_status("applied")?;
         Ok(live)
     }
 

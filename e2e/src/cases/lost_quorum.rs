@@ -33,7 +33,7 @@ fn format_one_disk(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
         context,
         cluster,
         "demo-1",
-        &["EmptyDiskLeaderMissing", "broker 0 runs and was in sync for all of them"],
+        &["EmptyDiskLeaderMissing", "broker 0 is running and was in sync for all of these partitions"],
     )?;
     let state = fs::read_to_string(cluster.node("demo-0")?.data_folder().join("__cluster_metadata-0/quorum-state"))?;
     let [first, second] = if state.contains("\"leaderId\":1") { ["demo-2", "demo-1"] } else { ["demo-1", "demo-2"] };

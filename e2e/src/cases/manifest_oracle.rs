@@ -90,7 +90,7 @@ impl ManifestOracle<'_> {
     fn run_kraftlet(&mut self, arguments: &[&str], file: &[u8]) -> Result<String> {
         let mut command = self.context.testbed.programs()?.command(arguments);
         let output = run_command(command.arg("-f").arg(self.write("for-kraftlet.yaml", file)?))?;
-        self.rewritten_count += usize::from(output.stderr.contains("written anew"));
+        self.rewritten_count += usize::from(output.stderr.contains("is rewritten"));
         Ok(output.require_success("kraftlet")?.stdout)
     }
 

@@ -197,7 +197,7 @@ fn expect_unregistered(context: &CaseContext<'_>, cluster: &TestCluster) -> Resu
 
     let leader = cluster.node(&cluster.pod_of(cluster.client()?.leader()?)?)?;
     for id in removed {
-        let line = format!("removed controller {id} does not block an upgrade any more");
+        let line = format!("removed controller {id} no longer blocks an upgrade");
         context.eventually(&format!("controller {id} is released"), || leader.sidecar.check_logged(0, &[&line]))?;
     }
     Ok(())

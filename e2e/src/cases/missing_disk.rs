@@ -75,7 +75,8 @@ fn new_quorum(context: &CaseContext<'_>) -> Result<()> {
     })?;
     for pod in [SURVIVOR, LAST] {
         let output = cluster.try_init(pod, &cluster.settings_file(), &[])?.output();
-        let is_refused = output.contains("[EmptyDiskTakenForNew]") && output.contains("give them empty disks again");
+        let is_refused =
+            output.contains("[EmptyDiskTakenForNew]") && output.contains("give those pods empty disks again");
         context.verify_observed(&format!("{pod} does not start"), is_refused, output)?;
     }
     Ok(())

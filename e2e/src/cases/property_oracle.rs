@@ -23,7 +23,7 @@ const DOCUMENT: &str = "docs/reference/checks.md";
 const DOCUMENTED: [(&str, &str, &str, &str); 6] = [
     ("a key that kraftlet sets itself", "cannot be set here", "fails", "starts"),
     ("a password as a parameter of a config provider", "would be a secret in plain text", "fails", "starts"),
-    ("`authorizer.class.name` that contradicts", "`authorizer: none` in the settings", "fails", "starts"),
+    ("`authorizer.class.name` that contradicts", "`authorizer: none` from the settings", "fails", "starts"),
     ("a misspelt key for records", "a new cluster does not start with", "fails", "starts"),
     ("a mechanism without a JAAS line", "[JaasLineMissing]", "starts", "fails"),
     ("a class that Kafka does not find", "could not be found", "starts", "fails"),

@@ -139,7 +139,7 @@ fn lose_the_source(case: &mut LostQuorum<'_>) -> Result<()> {
     case.nodes.turn_off(BROKER)?;
     fs::remove_dir_all(case.data_folder(BROKER)?.join(METADATA_PARTITION))?;
     case.nodes.turn_on(BROKER)?;
-    case.advance_to(&confirmed, "the seed is that of demo-0")?;
+    case.advance_to(&confirmed, "the seed is the metadata log of demo-0")?;
     case.complete(&confirmed)?;
     case.client("check")
 }

@@ -88,7 +88,7 @@ fn narrow_and_widen(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<
 fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
     run_tools(context, cluster, "kafka acls --add --deny-principal 'User:*' --operation Write --topic orders")?;
     allow(cluster, "{principal: 'User:oracle', produce: [orders]}")?;
-    expect_status(context, cluster, "not all in force: an ACL with DENY defeats a right of 1 principal (User:oracle)")?;
+    expect_status(context, cluster, "not all applied: a DENY ACL overrides a permission of 1 principal (User:oracle)")?;
 
     run_tools(
         context,
@@ -96,8 +96,12 @@ fn take_over_and_give_back(context: &CaseContext<'_>, cluster: &TestCluster) -> 
         "kafka acls --remove --force --deny-principal 'User:*' --operation Write --topic orders",
     )?;
     allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop]}")?;
-    expect_status(context, cluster, "ACLs that were made by hand for 1 principal (User:oracle) are taken over")?;
-    expect_status(context, cluster, "the entry of the principal (User:oracle) has a principal that no listener gives")?;
+    expect_status(context, cluster, "has taken over the manually created ACLs for 1 principal (User:oracle)")?;
+    expect_status(
+        context,
+        cluster,
+        "the entry for the principal (User:oracle) has a principal that no listener gives",
+    )?;
 
     allow(cluster, "{principal: 'User:oracle', produce: [orders], groups: [shop], keepAcls: true}")?;
     expect_acls(context, cluster, "kraftlet:", 0)?;
@@ -144,7 +148,7 @@ fn older_settings(context: &CaseContext<'_>) -> Result<()> {
     let leader = cluster.pod_of(leader.try_into()?)?;
     cluster.node_mut(&leader)?.sidecar.stop()?;
     cluster.start_sidecar_with(&leader, &older)?;
-    let waits = "), and withdraw 1 right: only 1 of 3 voters";
+    let waits = "), and withdraw 1 permission: only 1 of 3 voters";
     context.eventually(waits, || cluster.node(&leader)?.agent()?.check_response_contains("/v1/status", waits))?;
     context.verify("the newer rights stay", acls_of(&cluster, "User:shop")?.len() == 1)?;
     // A revert has the same rights as the older mount, and takes effect.

@@ -40,7 +40,7 @@ fn run(context: &CaseContext<'_>, settings: &str) -> Result<()> {
 fn one_disk_is_lost(context: &CaseContext<'_>, cluster: &mut TestCluster, emptied: &str) -> Result<()> {
     let good = others(cluster, &[emptied]);
     crash(cluster, &[emptied])?;
-    let is_new = cluster.init(emptied)?.output().contains("the cluster is taken for a new one");
+    let is_new = cluster.init(emptied)?.output().contains("the cluster is treated as new");
     context.verify(&format!("{emptied} starts as the node of a new cluster"), is_new)?;
     cluster.start_kafka(emptied)?;
     expect_refused(context, cluster, &good)?;

@@ -122,7 +122,7 @@ fn all_disks_restored(case: &mut RestorableCluster<'_>) -> Result<()> {
     case.context.note("the confirmation does not cover the next restore");
     case.wait_until_recorded(RESTORED)?;
     case.restore(&VOTERS)?;
-    case.expect_refusal(RESTORED, "has gone back in time").map(drop)
+    case.expect_refusal(RESTORED, "is outdated: its metadata log ends").map(drop)
 }
 
 /// First a controller goes back in time, and then the broker that was the last one in sync.

@@ -154,7 +154,7 @@ impl<'a> RevocationTest<'a> {
             self.call("hold", "stolen", &pod)?;
         }
         let started_at = Instant::now();
-        let output = self.plugin(&format!("revoke --serial {serial}"), 0, &["in force on 3 of 3 nodes"])?;
+        let output = self.plugin(&format!("revoke --serial {serial}"), 0, &["applied on 3 of 3 nodes"])?;
         self.context
             .report(&format!("revoke was confirmed after {:.2} s:\n{output}", started_at.elapsed().as_secs_f64()));
         self.context.verify_observed("each node has ended connections", !output.contains(" 0 connections"), output)?;
@@ -233,7 +233,7 @@ impl<'a> RevocationTest<'a> {
         self.clients.write_properties("node", fs::read_to_string(&keystore)?)?;
         self.expect("connect", "node", FIRST, "served")?;
         self.plugin("revoke --principal User:CN=demo-node", 2, &["RevocationRefused"])?;
-        self.plugin("revoke --pod demo-1", 0, &["demo-1: LeafRenewed", "in force on 3 of 3 nodes"])?;
+        self.plugin("revoke --pod demo-1", 0, &["demo-1: LeafRenewed", "applied on 3 of 3 nodes"])?;
         self.expect("connect", "node", FIRST, "refused")?;
         self.wait_until_complete()
     }
@@ -245,7 +245,7 @@ impl<'a> RevocationTest<'a> {
         self.measure_memory()?;
         self.cluster.node_mut(RESTARTED)?.sidecar.stop()?;
         let command = format!("revoke --file {}", self.clients.pki.certificate("late").display());
-        self.plugin(&command, 1, &["in force on 2 of 3 nodes", "demo-2 has not confirmed"])?;
+        self.plugin(&command, 1, &["applied on 2 of 3 nodes", "demo-2 has not confirmed"])?;
         self.api.update_mounts()?;
         fs::remove_dir_all(self.cluster.node(RESTARTED)?.run_folder())?;
         self.cluster.init(RESTARTED)?;
