@@ -69,7 +69,7 @@ fn kubedb_combined(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "pod", "events-2", "--wait=true"])?;
     let status = kafka.run_plugin(&["status"])?.output();
     let claim = "kubectl kraftlet status reports the missing pod of the PetSet";
-    kafka.context.verify_observed(claim, status.contains("PetSet events has 2 pods; want 3"), &status)
+    kafka.context.verify_observed(claim, status.contains("PetSet events has 2 pods, expected 3"), &status)
 }
 
 /// No webhook checks a PetSet, so its next pod must be created whatever its annotations are.

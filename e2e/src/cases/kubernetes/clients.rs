@@ -46,7 +46,9 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let connect_jars = connect_jars(kafka.context)?;
     kafka.install_chart(&[VALUES])?;
     let reader = PageReader::new(kafka)?;
-    kafka.context.eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 right, in force"))?;
+    kafka
+        .context
+        .eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 permission, applied"))?;
     let (_, job) = split_page("how-to/applications.md", "## 2. Annotate the pod")?;
     reader.follow_text(&job.replace("CN=kafka.", "CN=clients."))?;
     let result = with_applications(kafka, &reader, &connect_jars.display().to_string());
@@ -187,12 +189,12 @@ fn rotate_with_secret(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<
         writeln!(append_to(&reader.folder.join("hosts"))?, "{} {host}", kafka.field("pod", pod, "{.status.podIP}")?)?;
     }
     renew_secret(reader, "one-ca")?;
-    let (first, _) = rotate_until(kafka, &[], &["stage 1 of 3", "waits for User:CN=shop: it has no sidecar"])?;
+    let (first, _) = rotate_until(kafka, &[], &["stage 1 of 3", "waiting for User:CN=shop: it has no sidecar"])?;
     first.signal(Signal::SIGINT)?;
     kafka.context.verify("Ctrl-C ends the command with the exit code 1", first.wait()?.code() == Some(1))?;
     renew_secret(reader, "both-cas")?;
     let held =
-        ["stage 1 of 3", "stage 2 of 3", "stage 3 of 3", "waits for User:CN=shop: it used a certificate of the old"];
+        ["stage 1 of 3", "stage 2 of 3", "stage 3 of 3", "waiting for User:CN=shop: it used a certificate of the old"];
     let (second, log) = rotate_until(kafka, &["--trusted-outside"], &held)?;
     reader.run(&format!("cd both-cas; kcat -F librdkafka.conf {CONSUME}\n"), "order from a job")?;
     let warned =

@@ -161,8 +161,8 @@ fn update_behind_broken_pod(kafka: &KafkaPods<'_>) -> Result<()> {
 
 fn without_settings_or_signer(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["delete", "configmap", "events"])?;
-    expect_refused(kafka, "events-1", "it could not start again: there is no ConfigMap events")?;
-    expect_dry_run(kafka, "must not stop: it could not start again: ConfigMap events does not exist")?;
+    expect_refused(kafka, "events-1", "it would fail to restart: there is no ConfigMap events")?;
+    expect_dry_run(kafka, "must not stop: it would fail to restart: ConfigMap events does not exist")?;
     kafka.upgrade_chart(&[])?;
     delete_budget(kafka)?;
     while_down(kafka, "signer", || {

@@ -72,7 +72,7 @@ fn revoke_after_renewal(kafka: &KafkaPods<'_>, thief: &Thief<'_>, manifests: &Ow
         })?;
     }
     let output = kafka.expect_plugin_succeeds(&["revoke", "--pod", VICTIM])?.output();
-    let is_told = output.contains("in force on 3 of 3 nodes") && output.contains("clients.allow still permits");
+    let is_told = output.contains("applied on 3 of 3 nodes") && output.contains("clients.allow still permits");
     kafka.context.verify_observed("revoke says that a new pod gets a certificate", is_told, output)?;
     thief.expect("use", "first", "events-0", "open:refused")?;
     thief.expect_everywhere("renewed", "refused")?;

@@ -78,7 +78,7 @@ fn wait_in_stage(kafka: &KafkaPods<'_>, stage: &str, flags: &[&str]) -> Result<(
     restart_signer(kafka)?;
     kafka.context.eventually(&format!("the command waits for clients in {stage}"), || {
         let output = kafka.run_plugin(&[&["rotate-ca", "--quiet-period=5h", "--timeout=10s"], flags].concat())?.stderr;
-        wait::holds(output.contains(stage) && output.contains(": waits for unknown ["), || output)
+        wait::holds(output.contains(stage) && output.contains(": waiting for unknown ["), || output)
     })
 }
 

@@ -164,7 +164,7 @@ fn restore(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()> {
     expect_records(kafka, reader)?;
 
     kafka.context.eventually("doctor names the application from before the loss", || {
-        reader.run("kubectl kraftlet doctor\n", "ClientFilesNotWritten\ninstalled again\npod survivor")
+        reader.run("kubectl kraftlet doctor\n", "ClientFilesNotWritten\nreinstalled\npod survivor")
     })?;
     recreate_application(reader)?;
     kafka.context.eventually("its new pod has no finding", || {

@@ -119,7 +119,7 @@ fn stuck_readiness(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result<()>
     expect_first_finding(kafka, "PodNotReady", "do not restart this pod while the certificate source fails")?;
     let cure = kafka.context.eventually("a renewal on another node clears the error", || {
         kafka.expect_plugin_succeeds(&["renew", "events-1", "--wait"])?;
-        let next = first_finding(kafka, "PodNotReady", "Kubernetes holds the pod as not ready")?;
+        let next = first_finding(kafka, "PodNotReady", "Kubernetes still reports the pod as not ready")?;
         ensure!(next.contains("rollout restart"), "it advises {next}");
         Ok(next)
     })?;

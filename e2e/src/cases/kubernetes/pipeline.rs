@@ -132,7 +132,7 @@ fn disturb(kafka: &KafkaPods<'_>, entries: &str) -> Result<()> {
         let printed = kafka.expect_plugin_succeeds(&["rotate-ca", "--quiet-period=15s", "--timeout=10m"])?.output();
         kafka.context.report(&format!("rotate-ca took {} s\n", started_at.elapsed().as_secs()));
         let claim = "rotate-ca has waited neither for the completed Job nor for the retired application";
-        kafka.context.verify_observed(claim, !printed.contains("waits for User:"), printed)?;
+        kafka.context.verify_observed(claim, !printed.contains("waiting for User:"), printed)?;
         expect_progress(kafka)?;
         verify_no_restart(kafka)?;
     }

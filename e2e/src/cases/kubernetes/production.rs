@@ -44,7 +44,7 @@ fn cleaner_without_memory(kafka: &KafkaPods<'_>) -> Result<()> {
     kafka.kubectl(&["exec", "events-0", "-c", "kafka", "--", "bash", "-ec", alter])?;
     kafka.expect_findings(&[
         "critical  events-0: Kafka  KafkaOutOfMemory",
-        "Kafka still runs",
+        "Kafka is still running",
         "events-0: Kafka has logged",
     ])
 }

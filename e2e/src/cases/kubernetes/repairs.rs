@@ -42,7 +42,7 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     };
     let old_id = disk_id(kafka, "events-1")?;
     let confirmed = format!("replace events-1 --disk {old_id} --confirm");
-    check("replace events-1 --confirm", 0, "events-1 votes and is in sync")?;
+    check("replace events-1 --confirm", 0, "events-1 is a voter and is in sync")?;
     reader.run(&topics_command("--create --topic single --replica-assignment 1"), "")?;
     let folder = add_spare_volume(kafka, "events-1")?;
     damage_disk(&folder)?;
@@ -54,7 +54,7 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     // The reader expects blocks without the indentation of a list.
     reader.follow_text(&steps.replace("\n   ", "\n").replace("7b3d358f", &old_id))?;
     let new_id = disk_id(kafka, "events-1")?;
-    check(&confirmed, 0, "replaced already")?;
+    check(&confirmed, 0, "has already been replaced")?;
     kafka.context.verify("the new disk stays", new_id != old_id && disk_id(kafka, "events-1")? == new_id)?;
 
     add_spare_volume(kafka, "events-2")?;
@@ -64,7 +64,7 @@ pub(super) fn replace_disk(kafka: &mut KafkaPods<'_>) -> Result<()> {
     })?;
     check(&format!("{confirmed} --timeout 1s"), 1, "to continue: kubectl kraftlet replace")?;
     let twice = format!("kubectl kraftlet {confirmed} & kubectl kraftlet {confirmed}; wait $!\n");
-    reader.run(&twice, "events-2 votes and is in sync\nevents-2 votes and is in sync")?;
+    reader.run(&twice, "events-2 is a voter and is in sync\nevents-2 is a voter and is in sync")?;
     let describe = topics_command("--describe --under-replicated-partitions");
     reader.run(&format!("lagging=$({describe})\necho \"$lagging\"; test -z \"$lagging\"\n"), "")?;
     let segments = format!("{}/disks/{}/events-2-spare", kafka.cluster.node.folder.display(), kafka.namespace);
