@@ -16,12 +16,12 @@
     global: {imageRegistry: mirror.example.com/, imagePullSecrets: a}
     image: {repository: other.example.com/apache/kafka, pullSecrets: [{name: a}, b]}
   want: {POD/spec/containers/0/image: "mirror.example.com/apache/kafka:4.4.0", POD/spec/imagePullSecrets: [{name: a}, {name: b}]}
-- {values: {image: {repository: confluentinc/cp-kafka}}, refusal: want image.tag}
-- {values: {image: {repository: confluentinc/confluent-local}}, refusal: want image.profile}
+- {values: {image: {repository: confluentinc/cp-kafka}}, refusal: set image.tag}
+- {values: {image: {repository: confluentinc/confluent-local}}, refusal: "is unknown: set image.profile"}
 - {values: {image: {repository: apache/kafka-native}}, refusal: neither a JVM}
-- {values: {image: {profile: confluent}}, refusal: want image.repository}
+- {values: {image: {profile: confluent}}, refusal: set image.repository}
 - {values: {image: {tag: "sha256:0a"}}, refusal: /image/tag}
-- {values: {image: "apache/kafka:4.4.0"}, refusal: "want image: {repository: apache/kafka, tag: \"4.4.0\"}"}
+- {values: {image: "apache/kafka:4.4.0"}, refusal: "expected image: {repository: apache/kafka, tag: \"4.4.0\"}"}
 
 # Names and metadata
 - values: {fullnameOverride: orders}
@@ -50,7 +50,7 @@
   want: {ServiceAccount/events/metadata/annotations/role: tiering}
 - values: {serviceAccount: {create: false, name: own}, settings: {agent: {events: true}}}
   want: {POD/spec/serviceAccountName: own, RoleBinding/events/subjects/0/name: own, ServiceAccount/own/kind: null}
-- {values: {serviceAccount: {create: false}}, refusal: want serviceAccount.name}
+- {values: {serviceAccount: {create: false}}, refusal: set serviceAccount.name}
 - {values: {serviceAccount: {create: false, name: own, annotations: {a: b}}}, warning: "serviceAccount.annotations, without"}
 
 # Resources
@@ -76,18 +76,18 @@
 - {values: {global: {storageClass: fast}}, warning: "this value has no effect: global.storageClass"}
 - {values: {securityContext: {enabled: false}}, warning: securityContext.enabled}
 - {values: {topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone}]}, warning: "such as {matchLabels: {pool: events}}"}
-- {values: {initContainers: [{name: chown, image: a, securityContext: {runAsUser: 0}}]}, refusal: "want runAsNonRoot: false"}
+- {values: {initContainers: [{name: chown, image: a, securityContext: {runAsUser: 0}}]}, refusal: "set runAsNonRoot: false"}
 - values: {initContainers: [{name: chown, image: a, securityContext: {runAsUser: 0, runAsNonRoot: false}}]}
   want: {POD/spec/initContainers/0/name: chown}
 - values: {initContainers: [{name: first, image: a}], extraContainers: [{name: logs, image: b}], envFrom: [{secretRef: {name: c}}]}
   want: {POD/spec/initContainers/0/name: first, POD/spec/containers/1/name: logs, POD/spec/containers/0/envFrom/0/secretRef/name: c}
 - values: {storageClassName: "-"}
   want: {StatefulSet/events/spec/volumeClaimTemplates/0/spec/storageClassName: ""}
-- {values: {volumes: [{name: data, persistentVolumeClaim: {claimName: restored}}]}, refusal: a claim with the name data-events-0}
+- {values: {volumes: [{name: data, persistentVolumeClaim: {claimName: restored}}]}, refusal: a PVC named data-events-0}
 - {values: {volumeMounts: [{name: typo, mountPath: /a}]}, refusal: volumeMounts names typo}
 - {values: {extraContainers: [{name: kraftlet, image: a}]}, refusal: a second container kraftlet}
 - values: {extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [], resources: {}}}]}
-  refusal: no container mounts the claim b
+  refusal: no container mounts the PVC b
 - values:
     extraVolumeClaimTemplates: [{metadata: {name: b}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]
     volumeMounts: [{name: b, mountPath: /var/lib/kafka/extra}]
@@ -125,7 +125,7 @@
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
   want: {Service/events-2-external/spec/ports: [{name: out, port: 443, targetPort: 9094}]}
-- {values: {external: {listener: CLIENT, type: LoadBalancer}}, refusal: want an advertisedHost}
+- {values: {external: {listener: CLIENT, type: LoadBalancer}}, refusal: set an advertisedHost}
 - {values: {external: {type: LoadBalancer}}, refusal: external has no effect}
 - {values: {external: {loadBalancerClass: internal}}, refusal: which opens a port on each machine}
 - values:
@@ -135,7 +135,7 @@
 - values:
     external: {listener: OUT}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com}]
-  refusal: 'or advertisedPort: "{30100+nodeId}"'
+  refusal: 'or set advertisedPort: "{30100+nodeId}"'
 - values:
     external: {listener: OUT, type: LoadBalancer, annotations: {address: "192.0.2.{41+nodeId}"}, bootstrap: {host: 192.0.2.40}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "192.0.2.{41+nodeId}"}]
@@ -222,7 +222,7 @@
 - values:
     external: {listener: OUT, bootstrap: {host: kafka.example.com, nodePort: 30101}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: kafka.example.com, advertisedPort: "{7100+nodeId}"}]
-  refusal: want a free one in external.bootstrap.nodePort
+  refusal: set a free port in external.bootstrap.nodePort
 - values:
     external:
       listener: OUT
@@ -241,7 +241,7 @@
 - values:
     external: {listener: OUT, loadBalancerSourceRanges: [192.0.2.0/24]}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
-  refusal: keeps no client out
+  refusal: does not restrict clients
 - values:
     external: {listener: OUT, type: ClusterIP, route: {enabled: true}, bootstrap: {host: kafka.example.com}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", advertisedPort: 443}]
@@ -266,11 +266,11 @@
 - values:
     external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com"}]
-  warning: "want advertisedPort: 443"
+  warning: "set advertisedPort: 443"
 - values:
     external: {listener: OUT, type: ClusterIP, ingress: {enabled: true}}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{pod}.example.com", securityProtocol: PLAINTEXT}]
-  refusal: want SSL or SASL_SSL
+  refusal: expected SSL or SASL_SSL
 
 # Whether the notes and kraftlet report that all clients of a further listener are denied
 - {denied: true, listener: {securityProtocol: PLAINTEXT}, settings: {}}
@@ -340,15 +340,15 @@
 - values:
     external: {listener: OUT}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}"}]
-  refusal: 'on one machine would advertise {hostIp}:9094 on external.listener OUT; want advertisedPort: "{30100+nodeId}"'
+  refusal: 'on one machine would advertise {hostIp}:9094 on external.listener OUT: set advertisedPort: "{30100+nodeId}"'
 - values:
     external: {listener: OUT, externalTrafficPolicy: Cluster}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
-  refusal: and no external.externalTrafficPolicy
+  refusal: without external.externalTrafficPolicy
 - values:
     external: {listener: OUT, type: LoadBalancer}
     extraListeners: [{name: OUT, port: 9094, for: [clients], advertisedHost: "{hostIp}", advertisedPort: "{30100+nodeId}"}]
-  refusal: want external.type NodePort
+  refusal: use external.type NodePort
 
 # Kafka's own metrics
 - {values: {metrics: {podMonitor: {enabled: true}}}, warning: "metrics.podMonitor, without metrics.jmx"}
@@ -382,7 +382,7 @@
 
 # Properties
 - values: {settings: {strictProperties: true, properties: {all: {max.request.size: 8000000}}}}
-  warning: it is a key of clients, and brokers have message.max.bytes
+  warning: it is a key of clients, and brokers use message.max.bytes
 - {values: {settings: {properties: {all: {log.cleaner.min.cleanable.ratio: 0.25}}}}, want: {ConfigMap/events/kind: ConfigMap}}
 
 # JBOD beside dedicated controllers

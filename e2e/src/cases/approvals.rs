@@ -282,7 +282,7 @@ fn cut_waits_for_a_pinned_topic(context: &CaseContext<'_>, cluster: &TestCluster
     let entries =
         |late: &str| format!("topics: [{}, {}, {bad}]\napprovals: [{approval}]", pin("pinned", ""), pin("late", late));
     commit(24, &entries("cleanup.policy: 'compact,delete'"))?;
-    expect_message(context, node, "waits until the declared retention is applied to 1 topic (late)")?;
+    expect_message(context, node, "is held back until the declared retention is applied to 1 topic (late)")?;
     context.verify("the cut has waited", has_record(cluster, "other")?)?;
 
     commit(24, &entries(""))?;

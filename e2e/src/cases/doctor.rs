@@ -153,7 +153,7 @@ fn property_changed(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     }
     let first = format!("warning  {}  RestartPending", files.join(", "));
     let found = expect_findings(context, cluster, 0, &first, &[])?;
-    let named = found.stdout.contains("num.partitions is unset; want 3");
+    let named = found.stdout.contains("num.partitions is unset, expected 3");
     context.verify_observed("the finding names the changed property", named, found.output())?;
     Ok(fs::write(cluster.settings_file(), before)?)
 }
@@ -174,7 +174,7 @@ fn stores_replaced(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resu
     let truststore = keystore.with_file_name("truststore.pem");
     let before = fs::read(&truststore)?;
     replace_file(&truststore, fs::read(cluster.folder.join("other/ca/ca.crt"))?)?;
-    let content = format!("  - {} has CN=kraftlet CA ", truststore.display());
+    let content = format!("  - {} contains CN=kraftlet CA ", truststore.display());
     // There is no finding about the nodes whose leaves it rejects.
     let others = [agent, content.as_str(), "  - TruststoreMismatch: ", "2 findings: "];
     expect_findings(context, cluster, 1, "critical  demo-0: certificate node  ChainIncomplete", &others)?;
@@ -231,7 +231,7 @@ fn voters_edited(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result
     cluster.start_kafka("demo-2")?;
     cluster.node_mut("demo-2")?.kafka.wait()?;
     let first = format!("critical  demo-2: {}  PropertiesMismatch", file.display());
-    let difference = format!("  - {key} is {edited}; want {voters}");
+    let difference = format!("  - {key} is {edited}, expected {voters}");
     expect_findings(context, cluster, 1, &first, &[difference.as_str(), "  - KafkaNotRunning: "])?;
     Ok(replace_file(&file, before)?)
 }
@@ -244,7 +244,7 @@ fn change_ends_node(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Res
     cluster.start_pod("demo-2")?;
     cluster.node_mut("demo-2")?.kafka.wait()?;
     let others = [
-        "  the node is down after a change of the settings (metric.reporters); do not restart the other nodes",
+        "  the node is down after a change to the settings (metric.reporters); do not restart the other nodes",
         "  - still without the change: demo-0, demo-1",
         "  - KafkaNotRunning: ",
         "  next: kraftlet explain --pod-name demo-2",
@@ -262,7 +262,7 @@ fn ca_key_lost(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<(
     fs::rename(&key, &lost)?;
     order_renewals(cluster)?;
     let first = "warning  demo-0: condition, demo-1: condition, demo-2: condition  CaKeyMissing";
-    let error = format!("  certificate node: {0}/ca.crt exists and {0}/ca.key does not", ca.display());
+    let error = format!("  certificate node: {0}/ca.crt exists but {0}/ca.key does not", ca.display());
     expect_findings(context, cluster, 0, first, &[error.as_str()])?;
     fs::rename(&lost, &key)?;
     order_renewals(cluster)

@@ -135,7 +135,7 @@ fn move_with_tool(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<f6
 
 /// Waits until the agent reports at most so many replicas.
 fn wait_for_progress(context: &CaseContext<'_>, cluster: &TestCluster, most: i32) -> Result<ProgressSample> {
-    let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB left to move(?:, for about (\d+) min)?")?;
+    let pattern = Regex::new(r"(\d+) replicas with (\d+) MiB left to move(?:, about (\d+) min remaining)?")?;
     context.eventually(&format!("at most {most} replicas are left"), || {
         let conditions = cluster.node(POD)?.agent()?.status()?["conditions"].to_string();
         let found = pattern.captures(&conditions).with_context(|| conditions.clone())?;

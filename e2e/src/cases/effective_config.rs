@@ -133,7 +133,7 @@ fn plugin_clients_reload_or_are_reported(context: &CaseContext<'_>, cluster: &Te
     let mut new_leaves = Vec::new();
     for pod in cluster.brokers()? {
         let node = cluster.node(&pod)?;
-        node.agent()?.expect_order_result(context, "/v1/renew", "every channel uses the new leaf")?;
+        node.agent()?.expect_order_result(context, "/v1/renew", "every channel uses the new certificate")?;
         new_leaves.push(KraftletClient::read(&node.store_folder())?.leaf());
     }
     ensure!(!new_leaves.contains(&first.leaf()), "the leaf has not changed");

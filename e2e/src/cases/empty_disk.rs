@@ -48,7 +48,7 @@ fn others_are_healthy(context: &CaseContext<'_>, cluster: &mut TestCluster) -> R
     let output = cluster.init("demo-2")?.output();
     context.verify("node 2 is formatted again", output.contains("demo-2/data becomes a metadata directory"))?;
     context.verify("init has checked the other voters", !output.contains("without a check"))?;
-    let has_evidence = output.contains("have shown all records up to high watermark");
+    let has_evidence = output.contains("have been seen to hold all records up to high watermark");
     context.verify_observed("init prints its evidence", has_evidence, &output)?;
     for pod in ["demo-0", "demo-1"] {
         let auth = cluster.node(pod)?.property("listener.name.controller.ssl.client.auth")?;
@@ -122,7 +122,7 @@ fn owner_accepts_the_loss(context: &CaseContext<'_>, cluster: &mut TestCluster) 
     )?;
     let finished = cluster.try_init("demo-2", &accepted, &[])?;
     let output = finished.require_success("kraftlet init")?.output();
-    let accepts = "without a check of the other voters, as the settings accept";
+    let accepts = "without a check of the other voters, because the settings accept the loss";
     context.verify("init reports that the settings accept the data loss", output.contains(accepts))?;
     context.verify("node 2 is formatted", output.contains("demo-2/data becomes a metadata directory"))?;
     // Node 0 has every record, so it becomes the leader.
@@ -202,7 +202,7 @@ fn dynamic(context: &CaseContext<'_>) -> Result<()> {
     cluster.init("demo-0")?;
     cluster.start_kafka("demo-0")?;
     wait_until_not_leader(&cluster, "demo-0")?;
-    let is_new = cluster.init("demo-1")?.output().contains("the cluster is taken for a new one");
+    let is_new = cluster.init("demo-1")?.output().contains("the cluster is treated as new");
     context.verify("a controller that has never had a leader shows no formed cluster", is_new)?;
     cluster.start_kafka("demo-1")?;
     wait_for_leader(&cluster, &["demo-0", "demo-1"])?;

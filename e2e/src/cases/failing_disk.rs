@@ -50,7 +50,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 
     // The same as after corrupt metadata (Documentation/ABI/testing/sysfs-fs-ext4).
     fs::write(Path::new("/sys/fs/ext4").join(device).join("trigger_fs_error"), "test")?;
-    expect_condition(context, cluster, "LogDirReadOnly", "/disk/data has a read-only file system")
+    expect_condition(context, cluster, "LogDirReadOnly", "/disk/data is on a read-only file system")
 }
 
 /// Returns the name of the device. The harness unmounts it with the folder of the case, which releases the device.

@@ -262,7 +262,7 @@ fn brokers_killed(test: &mut FaultyNodesTest<'_>) -> Result<()> {
         (Pod(remaining.clone()), "safe-to-stop", "503 .*"),
     ])?;
     let status = test.cluster.node(&remaining)?.agent()?.get("/v1/status")?.body;
-    let message = "fewer replicas in sync than min.insync.replicas";
+    let message = "fewer replicas are in sync than min.insync.replicas";
     let named = status.lines().any(|line| line.contains(TOPIC_PREFIX) && line.contains(message));
     let claim = format!("{remaining} reports \"{message}\" for the topic {TOPIC_PREFIX}");
     test.context.verify_observed(&claim, named, status)?;

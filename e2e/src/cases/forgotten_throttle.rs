@@ -33,7 +33,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     expect_verdict(context, node, 200, "")?;
 
     run_tools(context, &cluster, "seq -f %01000.0f 2000 | kafka console-producer --topic orders")?;
-    expect_verdict(context, node, 503, "permits 1024 bytes/s, and its topics get")?;
+    expect_verdict(context, node, 503, "permits 1024 bytes/s, and its topics receive")?;
 
     let status = node.agent()?.status()?;
     run_printed_command(

@@ -31,7 +31,7 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
 
     let connections = fill(full)?;
     expect_condition(context, full, REASON)?;
-    expect_verdict(context, other, 503, "takes no new connections")?;
+    expect_verdict(context, other, 503, "is not accepting new connections")?;
     expect_verdict(context, full, 200, "")?;
 
     let further = fill(other)?;

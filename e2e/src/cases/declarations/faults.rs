@@ -49,7 +49,7 @@ fn stale_writer_waits(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
         .eventually("two brokers apply a password", || wait::holds(declaring.logs_in("ann", "a2")?, String::new))?;
 
     declaring.cluster.start_sidecar_with(FIRST, &stale)?;
-    expect_waiting(declaring, "have another value")?;
+    expect_waiting(declaring, "have a different value")?;
     for pod in ["demo-1", "demo-2"] {
         declaring.cluster.node_mut(pod)?.sidecar.stop()?;
     }

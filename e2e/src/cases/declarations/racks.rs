@@ -52,7 +52,7 @@ fn first_topics_span_all_racks(declaring: &mut DeclaringCluster<'_>) -> Result<(
     let api = ApiStandIn::start(&declaring.cluster)?;
     declaring.context.eventually("status shows that the topics wait for the third rack", || {
         let status = api.plugin("status")?.output();
-        wait::holds(status.contains("These brokers do not serve yet: 30"), || status)
+        wait::holds(status.contains("These brokers are not serving yet: 30"), || status)
     })?;
 
     declaring.cluster.start_sidecar(LAST_POD)?;

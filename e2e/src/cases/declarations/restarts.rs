@@ -142,8 +142,9 @@ fn expect_logins(declaring: &DeclaringCluster<'_>, logins: &[(&str, &str)]) -> R
 fn expect_lost(declaring: &DeclaringCluster<'_>, pod: &str, want: Option<&str>) -> Result<()> {
     declaring.context.eventually(&format!("{pod} reports as lost: {want:?}"), || {
         let conditions = declaring.cluster.node(pod)?.agent()?.status()?["conditions"].to_string();
-        let lost =
-            conditions.split_once("has lost the SCRAM logins of ").and_then(|(_, rest)| rest.split_once(" (KAFKA"));
+        let lost = conditions
+            .split_once("has lost the SCRAM credentials of ")
+            .and_then(|(_, rest)| rest.split_once(" (KAFKA"));
         wait::holds(lost.map(|(users, _)| users) == want, || conditions.clone())
     })
 }

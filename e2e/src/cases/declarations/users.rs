@@ -26,7 +26,7 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
 
     let differences =
         declaring.change_secret(&[("same", "s1\n"), ("other", "older"), ("ann", ODD), ("bob", "b1")], 3)?;
-    declaring.expect_difference(&differences, "User:other of scramUsersFolder: its password was set by hand")?;
+    declaring.expect_difference(&differences, "User:other of scramUsersFolder: its password was set manually")?;
     declaring.verify_logins(&[
         ("same", "s1", true),
         ("other", "newer", true),
@@ -35,7 +35,7 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     ])?;
 
     let differences = declaring.change_secret(&[("same", ""), ("other", "o2"), ("ann", "a2"), ("bob", "${BOB}")], 2)?;
-    declaring.expect_difference(&differences, "User:bob of scramUsersFolder: its key has a placeholder")?;
+    declaring.expect_difference(&differences, "User:bob of scramUsersFolder: its key contains a placeholder")?;
     declaring.verify_logins(&[
         ("same", "s1", false),
         ("other", "o2", true),
@@ -53,7 +53,7 @@ pub(super) fn run(declaring: &mut DeclaringCluster<'_>) -> Result<()> {
     let differences = declaring.change_secret(&[("ann", "a2"), ("bob", "b1")], 0)?;
     declaring.expect_difference(
         &differences,
-        "User:bob of scramUsersFolder: its login with SCRAM-SHA-512 was deleted by hand",
+        "User:bob of scramUsersFolder: its SCRAM-SHA-512 credentials were deleted manually",
     )?;
     verify_no_names(declaring, &differences, &["ann", "bob"])?;
     declaring.verify_logins(&[("ann", "by-hand", true), ("bob", "b1", false), ("other", "o2", false)])?;
@@ -78,7 +78,8 @@ fn remove_logins_set_by_hand(declaring: &mut DeclaringCluster<'_>) -> Result<()>
     verify_no_names(declaring, &differences, &["ann"])?;
     declaring.verify_logins(&[("unlisted", "u1", false), ("ann", "by-hand", true)])?;
 
-    declaring.run_cure(&differences, "User:ann of scramUsersFolder: its key was removed, but it can still log in")?;
+    declaring
+        .run_cure(&differences, "User:ann of scramUsersFolder: its key was removed, but the user can still log in")?;
     let differences = declaring.change_secret(&[], 0)?;
     declaring.context.verify_observed("the report has ended", !differences.contains("User:ann"), differences)?;
     declaring.verify_logins(&[("ann", "by-hand", true)])?;
