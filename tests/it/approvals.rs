@@ -66,7 +66,7 @@ async fn warning_for_a_topic_has_its_approval() {
 
         let approved = format!("{}\napprovals: [{}]", topic(new), pasted(approval));
         let warning = commit(&topic(old), &approved).await.unwrap().concat();
-        assert!(warning.contains(want) && warning.contains("The settings approve that"), "{warning}");
+        assert!(warning.contains(want) && warning.contains("The settings approve this change"), "{warning}");
     }
 }
 

@@ -73,7 +73,8 @@ fn an_unordered_mounted_chain_is_sorted_with_a_warning() {
     fs::write(cluster.path("mounted/tls.crt"), format!("\u{feff}{}{leaf}", issuer.trim())).unwrap();
     let output = cluster.init(&[POD_VARIABLE]);
     assert_exit(&output, 0, &[]);
-    let want = "warning: certificate node: the certificate file is not in order; it is installed with leaf ";
+    let want =
+        "warning: certificate node: the certificate file is not in order; it is installed with the leaf certificate ";
     assert!(text(&output.stdout).contains(want), "want {want:?} in\n{}", text(&output.stdout));
     let keystore = read("pods/demo-0/run/tls/node/keystore.pem");
     assert!(keystore.ends_with(&format!("{leaf}{issuer}")), "the leaf is not first in the keystore");
@@ -145,7 +146,7 @@ fn mapped_principals_are_a_warning() {
         let value = if property.ends_with(".class") { "com.example.Builder" } else { "RULE:^CN=(.*)$/admin/" };
         let output = cluster.init(&[POD_VARIABLE, (variable, value)]);
         assert_exit(&output, 0, &[]);
-        let want = format!("warning: certificate node: {property} maps leaf ");
+        let want = format!("warning: certificate node: {property} maps certificate ");
         assert!(text(&output.stdout).contains(&want), "want {want:?} in\n{}", text(&output.stdout));
     }
 }

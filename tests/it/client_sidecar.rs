@@ -253,8 +253,8 @@ fn renewal_needs_an_unused_token_from_the_log() {
 #[test]
 fn pod_waits_until_the_settings_allow_it() {
     let application = Application::before_first_node("", &[]);
-    let not_allowed = "want {namespace: shop, serviceAccount: web} in their clients.allow, and NAMESPACE/NAME in \
-                       kraftlet.dev/client for a cluster in another namespace [ClientNotAllowed]";
+    let not_allowed = "add {namespace: shop, serviceAccount: web} to clients.allow, and for a cluster in another \
+                       namespace set kraftlet.dev/client to NAMESPACE/NAME [ClientNotAllowed]";
     for clients in [
         "",
         "clients: {allow: [{namespace: prod, serviceAccount: web}, {namespace: shop, serviceAccount: api}]}\n",
@@ -417,12 +417,12 @@ fn unsafe_or_unusable_client_settings_are_refused() {
         (named("Admin"), reserved),
         (named("ops"), reserved),
         ("allow: [{namespace: shop, serviceAccount: admin}]".to_owned(), reserved),
-        (named("a,CN=b"), "want a commonName of 1 to 64"),
-        ("allow: [{namespace: '*', serviceAccount: web}]".to_owned(), "want the name of one namespace"),
-        ("allow: [{namespace: shop, serviceAccount: 'web-*'}]".to_owned(), "want the name of a service account"),
-        ("allow: [{namespace: shop}]".to_owned(), "want both namespace and serviceAccount"),
+        (named("a,CN=b"), "expected a commonName of 1 to 64"),
+        ("allow: [{namespace: '*', serviceAccount: web}]".to_owned(), "expected the name of one namespace"),
+        ("allow: [{namespace: shop, serviceAccount: 'web-*'}]".to_owned(), "expected the name of a service account"),
+        ("allow: [{namespace: shop}]".to_owned(), "set both namespace and serviceAccount"),
         ("allow: [{namespace: a, serviceAccount: b}, {namespace: a, serviceAccount: b}]".to_owned(), "listed twice"),
-        ("allow: [], lifetime: 5s".to_owned(), "want 1m to 3650d"),
+        ("allow: [], lifetime: 5s".to_owned(), "expected 1m to 3650d"),
         ("allow: [], listener: INTERNAL".to_owned(), "no listener called INTERNAL is for clients"),
     ] {
         let text = format!("{SETTINGS}superUsers: ['User:admin', 'User:O=Shop,CN=ops']\nclients: {{{clients}}}\n");

@@ -134,10 +134,10 @@ fn only_what_kraftlet_replaces_is_removed() {
     converted.assert_notes(&[
         "removed command, readinessProbe, the variables CLUSTER_ID, KAFKA_LISTENERS,",
         "its listeners (CONTROLLER, OUTSIDE, PLAINTEXT) are lost",
-        "so is super.users",
+        "super.users is also lost",
         "note: StatefulSet orders: kraftlet replaces its start script",
-        "the container exporter uses a former listener, so the pods may never be ready; move it to a Deployment",
-        "Service orders: its port 9094 of the pods has no listener",
+        "the container exporter uses a former listener, so the pods may never become ready; move it to a Deployment",
+        "Service orders: its target port 9094 no longer has a client listener",
         "need a certificate",
         "it contains no Secret",
         "kubectl kraftlet adopt",
@@ -182,17 +182,17 @@ fn what_cannot_work_is_refused_with_the_next_step() {
     let check = assert_refused;
     let zookeeper = "        - {name: KAFKA_ZOOKEEPER_CONNECT, value: 'zk:2181'}\n";
     check(&changed(&[(ROLES, zookeeper)]), &["uses ZooKeeper", "migrate it first"]);
-    check(&changed(&[(IMAGE, "confluentinc/cp-kafka:7.6.1")]), &["has Kafka 3.6; want an image of Kafka 3.7"]);
-    check(&changed(&[("kind: StatefulSet", "kind: Deployment")]), &["Deployment orders:", "want a StatefulSet"]);
+    check(&changed(&[(IMAGE, "confluentinc/cp-kafka:7.6.1")]), &["has Kafka 3.6; use an image with Kafka 3.7"]);
+    check(&changed(&[("kind: StatefulSet", "kind: Deployment")]), &["Deployment orders:", "use a StatefulSet"]);
     check(&changed(&[("- {name: data, mountPath", "- {name: other, mountPath")]), &["add volumeClaimTemplates"]);
     check(&changed(&[("replicas: 3", "replicas: 0")]), &["StatefulSet orders: it has 0 replicas"]);
-    check(&changed(&[("replicas: 3", "replicas: '3'")]), &["want a number above 0 without quotes"]);
-    check(&convert(FORMER, &[]).text, &["another cluster id", "inject --check"]);
+    check(&changed(&[("replicas: 3", "replicas: '3'")]), &["set replicas to an unquoted number above 0"]);
+    check(&convert(FORMER, &[]).text, &["a different cluster id", "inject --check"]);
     check(&changed(&[("controller,broker", "broker")]), &["lacks brokers or controllers"]);
     check("apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n", &["no StatefulSet that runs Kafka"]);
     check(&format!("{FORMER}---\nkind: [\n"), &["[ManifestInvalid]"]);
     let other_cluster = FORMER.replace("orders", "other").replace("tB0c1", "other");
-    check(&format!("{FORMER}---\n{other_cluster}"), &["want a file for each cluster"]);
+    check(&format!("{FORMER}---\n{other_cluster}"), &["use a separate file for each cluster"]);
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn copied_image_needs_no_flag() {
     let check = |replacements: &[(&str, &str)], profile: &str, release: &str, warnings: usize| {
         let converted = convert(&changed(replacements), &[]);
         assert_eq!(converted.pod()["metadata"]["annotations"]["kraftlet.dev/image-profile"], profile);
-        converted.assert_notes(&[&format!("the new cluster orders has Kafka {release}")]);
+        converted.assert_notes(&[&format!("the new cluster orders runs Kafka {release}")]);
         assert_eq!(converted.notes.matches("the image \"").count(), warnings, "{}", converted.notes);
     };
     check(&[(IMAGE, "example.com/ours:3.9.1")], "apache", "3.9.1", 1);
@@ -233,7 +233,7 @@ fn unrecognised_stateful_set_is_listed_and_can_be_named() {
     let former = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "orders"}, "spec": spec})
         .to_string();
 
-    assert_refused(&former, &["the manifests have orders", "--roles NAME=broker,controller", "--kafka-version"]);
+    assert_refused(&former, &["as Kafka (found orders)", "--roles NAME=broker,controller", "--kafka-version"]);
     convert(&former, &["--roles", "orders=broker,controller"]);
 }
 
@@ -281,7 +281,7 @@ fn mounted_properties_stay_in_their_kind_of_object() {
     assert_eq!(public.kafka()["volumeMounts"].as_array().unwrap().len(), 1);
 
     let in_secret = |log_dirs: &str| with_file("Secret", "stringData", "secret: {secretName: file}", log_dirs);
-    assert_refused(&in_secret(""), &["log.dirs is no literal path outside a Secret", "KAFKA_LOG_DIRS"]);
+    assert_refused(&in_secret(""), &["log.dirs is not a literal path, or comes from a Secret", "KAFKA_LOG_DIRS"]);
     let secret = convert(&in_secret(LOG_DIRS), &[]);
     let copy = secret.object("Secret", "orders-kraftlet-properties");
     assert_eq!(copy["stringData"], json!({"all.properties": "compression.type=lz4\n"}));
@@ -301,7 +301,7 @@ fn only_init_containers_that_format_are_removed() {
 
         let want = if is_removed { Value::Null } else { json!([container]) };
         assert_eq!(converted.pod()["spec"]["initContainers"], want, "{command}");
-        let fate = if is_removed { "is removed" } else { "stays" };
+        let fate = if is_removed { "is removed" } else { "is kept" };
         converted.assert_notes(&[&format!("warning: StatefulSet orders: the init container first {fate}")]);
     };
     check("test -d /data/log || kafka-storage format", true);
@@ -366,7 +366,7 @@ fn unknown_init_container_on_the_disk_is_refused() {
         assert!(!converted.notes.contains("container first"), "{}", converted.notes);
     }
     let read_only = former("wipe /disk").replace(r#""mountPath":"/disk""#, r#""mountPath":"/disk","readOnly":true"#);
-    convert(&read_only, &[]).assert_notes(&["the init container first stays"]);
+    convert(&read_only, &[]).assert_notes(&["the init container first is kept"]);
 }
 
 #[test]
@@ -433,7 +433,8 @@ fn new_cluster_tolerates_what_the_former_one_did() {
             Value::Null
         );
     }
-    convert(FORMER, &[]).assert_notes(&["it gets default.replication.factor=3 and min.insync.replicas=2, where"]);
+    convert(FORMER, &[])
+        .assert_notes(&["the new cluster uses default.replication.factor=3 and min.insync.replicas=2 instead of"]);
 
     let controllers = FORMER.rsplit_once("---\n").unwrap().1.replace("orders", "meta").replace(",broker", "");
     let brokers = with_variable(&changed(&[("controller,broker", "broker")]), "KAFKA_MIN_INSYNC_REPLICAS", "1");
@@ -442,14 +443,14 @@ fn new_cluster_tolerates_what_the_former_one_did() {
     let want = json!({"default.replication.factor": "2", "min.insync.replicas": "1", "num.partitions": "6"});
     assert_eq!(converted.settings()["properties"], json!({"all": want}));
     assert!(
-        !converted.notes.contains("do not get it") && !converted.notes.contains("not the brokers'"),
+        !converted.notes.contains("do not get it") && !converted.notes.contains("differs from the brokers'"),
         "{}",
         converted.notes
     );
 
     let controllers = with_variable(&controllers, "KAFKA_MIN_INSYNC_REPLICAS", "2");
     convert(&format!("{brokers}---\n{controllers}"), &[])
-        .assert_notes(&["StatefulSet meta: its min.insync.replicas is not the brokers'"]);
+        .assert_notes(&["StatefulSet meta: its min.insync.replicas differs from the brokers' value"]);
 }
 
 #[test]
@@ -461,7 +462,7 @@ fn each_pool_gets_a_headless_service() {
         let spec = &converted.object("Service", want)["spec"];
         assert_eq!([&spec["clusterIP"], &spec["selector"]], [&json!("None"), &json!({"app": "orders"})]);
         assert_eq!(spec["publishNotReadyAddresses"], true);
-        assert_eq!(converted.notes.contains("replaces a Service of that name"), is_added);
+        assert_eq!(converted.notes.contains("will replace any Service with the same name"), is_added);
     };
     check(&[("serviceName: orders-pods", "serviceName: elsewhere")], "elsewhere", true);
     check(&[("serviceName: orders-pods", "serviceName: orders")], "orders-pods", false);
@@ -622,14 +623,15 @@ fn line_that_had_no_effect_is_left_out() {
 
     let of_variable = convert(&with_variable(FORMER, "KAFKA_LOG_RETENTION_MS", "1000"), &[]);
     assert!(!of_variable.kafka().to_string().contains("RETENTION_HOURS"));
-    of_variable.assert_notes(&["do not read it: log.retention.hours"]);
+    of_variable.assert_notes(&["do not read them: log.retention.hours"]);
 
     let controllers = FORMER.rsplit_once("---\n").unwrap().1.replace("orders", "meta").replace(",broker", "");
     let brokers = changed(&[("controller,broker", "broker"), ("\"720\"", "\"48\"")]);
     let brokers = with_variable(&brokers, "KAFKA_UNCLEAN_LEADER_ELECTION_ENABLE", "true");
     let of_roles = convert(&format!("{brokers}---\n{controllers}"), &[]);
     assert!(!of_roles.text.contains("UNCLEAN") && !of_roles.text.contains("\"720\""), "{}", of_roles.text);
-    of_roles.assert_notes(&["do not read it: log.retention.hours", "do not read it: unclean.leader.election.enable"]);
+    of_roles
+        .assert_notes(&["do not read them: log.retention.hours", "do not read them: unclean.leader.election.enable"]);
 }
 
 #[test]
@@ -690,32 +692,32 @@ fn malformed_or_missing_file_is_refused() {
 
     for script in ["kafka-server-start.sh /in/node.properties", "bash /in/start.sh", "envsubst < /in/node.tmpl > f"] {
         let whole = with_files(script, &[]);
-        assert_refused(whole.rsplit_once("---\n").unwrap().0, &["ConfigMap in may have", "add it"]);
+        assert_refused(whole.rsplit_once("---\n").unwrap().0, &["ConfigMap in may contain", "add it"]);
         convert(&whole, &[]);
     }
-    assert_refused(&with_secret(&with_files("cat /away/a.properties", &[]), "away"), &["Secret away may have"]);
+    assert_refused(&with_secret(&with_files("cat /away/a.properties", &[]), "away"), &["Secret away may contain"]);
 }
 
 #[test]
 fn missing_object_that_kafka_may_read_is_refused() {
     let without_files = |script: &str| with_files(script, &[]).rsplit_once("---\n").unwrap().0.to_owned();
     for script in ["kafka-server-start.sh /away/node.conf", "cat /away/* >> node.properties"] {
-        assert_refused(&with_secret(&with_files(script, &[]), "away"), &["Secret away may have"]);
+        assert_refused(&with_secret(&with_files(script, &[]), "away"), &["Secret away may contain"]);
     }
     convert(&with_secret(&with_files("cat /away/* > store.pem", &[]), "away"), &[]);
 
     let unnamed = without_files("true");
     convert(&unnamed, &[]).assert_notes(&["ConfigMap in is not in the file"]);
-    assert_refused(&replaced(&unnamed, "Path: /in", "Path: /opt/kafka/config/kraft"), &["ConfigMap in may have"]);
+    assert_refused(&replaced(&unnamed, "Path: /in", "Path: /opt/kafka/config/kraft"), &["ConfigMap in may contain"]);
     let own_image = unnamed.replace(IMAGE, "example.com/ours:3.9.1").replace("KAFKA_PROCESS", "KAFKA_CFG_PROCESS");
-    assert_refused(&own_image, &["ConfigMap in may have"]);
+    assert_refused(&own_image, &["ConfigMap in may contain"]);
     convert(&replaced(&own_image, "Path: /in", "Path: /jmx"), &[]);
 
     let variable = format!("{ENV}        - {{name: MORE, valueFrom: {{configMapKeyRef: {{name: more, key: a}}}}}}\n");
     let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "more"}, "data": {"a": ""}});
     for script in ["echo \"$MORE\" >> node.properties", "kafka-server-start.sh f --override a.b=c ${MORE}"] {
         let former = replaced(&with_files(script, &[]), ENV, &variable);
-        assert_refused(&former, &["the variable MORE may have Kafka's properties; add its ConfigMap"]);
+        assert_refused(&former, &["the variable MORE may contain Kafka properties; add its ConfigMap"]);
         convert(&format!("{former}---\n{config_map}\n"), &[]);
     }
     convert(&replaced(&with_files("printf a.b=%s $MORE >> node.properties", &[]), ENV, &variable), &[]);
@@ -778,7 +780,7 @@ fn variable_that_had_no_effect_does_not_shorten_the_retention() {
         let former = |hours| with_variable(&with_files(script, &[]), "KAFKA_LOG_RETENTION_HOURS", hours);
         assert_refused(
             &former("1"),
-            &["remove it, convert, and add \"log.retention.hours=1\" to the setting properties"],
+            &["remove it, convert again, and add \"log.retention.hours=1\" to the `properties` setting"],
         );
         convert(&former("720"), &[]).assert_notes(&["log.retention.hours: a script or file"]);
         convert(&with_files(script, &[]), &[]);
@@ -817,13 +819,15 @@ fn unsafe_variable_that_may_have_had_no_effect_is_never_silent() {
         ": <<'OLD'\necho log.retention.minutes=5 >> f\nOLD".to_owned(),
         format!("dev && echo log.retention.minutes=${{{minutes}:-1}} >> f"),
     ] {
-        convert(&former(&lines, minutes, "5"), &[]).assert_notes(&["the new one gets \"log.retention.minutes=5\""]);
+        convert(&former(&lines, minutes, "5"), &[]).assert_notes(&["the new cluster gets \"log.retention.minutes=5\""]);
     }
 
     let computed = "echo \"log.retention.hours=$((DAYS*24))\" >> f";
     assert_refused(&former(computed, "KAFKA_LOG_RETENTION_MS", "60000"), &["add \"log.retention.ms=60000\" to"]);
-    convert(&former(computed, "KAFKA_LOG_RETENTION_HOURS", "24"), &[])
-        .assert_notes(&["gets \"log.retention.hours=24\"; lines that may not have applied have", "$((DAYS*24))"]);
+    convert(&former(computed, "KAFKA_LOG_RETENTION_HOURS", "24"), &[]).assert_notes(&[
+        "gets \"log.retention.hours=24\"; scripts or files that may not have applied have",
+        "$((DAYS*24))",
+    ]);
 }
 
 #[test]
@@ -842,7 +846,7 @@ fn warning_of_the_check_names_its_stateful_set_once() {
 fn properties_on_a_disk_are_refused() {
     let former = with_files("kafka-server-start.sh /in/server.properties", &[("server.properties", "")]);
     convert(&former, &[]);
-    assert_refused(&replaced(&former, "configMap: {name: in", "hostPath: {path: /in"), &["are on a disk"]);
+    assert_refused(&replaced(&former, "configMap: {name: in", "hostPath: {path: /in"), &["is on a disk"]);
 }
 
 #[test]
@@ -860,12 +864,16 @@ fn value_that_kafka_may_never_have_had_is_named() {
         assert_eq!(is_found, is_wanted, "{notes}");
     };
     let file = [("server.properties", "log.retention.hours=720\n")];
-    check(&with_files("cp /in/* /tmp; /etc/kafka/docker/run", &file), "/in/server.properties apply, but", true);
-    check(&with_files("kafka-server-start.sh /in/server.properties", &file), "/in/server.properties apply", false);
+    check(&with_files("cp /in/* /tmp; /etc/kafka/docker/run", &file), "/in/server.properties are applied, but", true);
+    check(
+        &with_files("kafka-server-start.sh /in/server.properties", &file),
+        "/in/server.properties are applied",
+        false,
+    );
 
     let hidden = changed(&[("mountPath: /var/lib/kafka/data", "mountPath: /var/lib/kafka")]);
-    check(&hidden, "its log directory /var/lib/kafka/data is on no persistent disk", true);
-    check(FORMER, "is on no persistent disk", false);
+    check(&hidden, "its log directory /var/lib/kafka/data is not on a persistent disk", true);
+    check(FORMER, "is not on a persistent disk", false);
 }
 
 #[test]
@@ -897,7 +905,7 @@ fn command_of_an_unknown_image_finds_kafka() {
     assert_eq!(text(&start().stdout), "started with /run/kraftlet/server.properties\n");
 
     let native = changed(&[(IMAGE, "apache/kafka-native:3.9.1")]);
-    assert_exit(&run(&native, &["--image-profile", "apache"]), 64, &["want apache/kafka"]);
+    assert_exit(&run(&native, &["--image-profile", "apache"]), 64, &["use apache/kafka"]);
 }
 
 #[test]
@@ -911,7 +919,8 @@ fn domain_stays_and_former_tls_properties_go() {
     assert_eq!(converted.settings()["clusterDomain"], "corp.example");
     assert_eq!(converted.settings()["properties"], Value::Null);
     assert!(!converted.kafka().to_string().contains("KAFKA_SSL"));
-    converted.assert_notes(&["logins, ssl.cipher.suites, ssl.endpoint.identification.algorithm and keystores"]);
+    converted
+        .assert_notes(&["SASL credentials, ssl.cipher.suites, ssl.endpoint.identification.algorithm and keystores"]);
 }
 
 #[test]
@@ -958,8 +967,8 @@ fn users_of_former_listeners_are_named() {
     let converted = convert(&format!("{former}{}", yaml::render_documents(&others)), &[]);
 
     converted.assert_notes(&[
-        "a former listener may still be in acme.reporter.servers;",
-        "Service orders, orders-0: its port 9094",
+        "a client configured by acme.reporter.servers may still use a former listener;",
+        "Service orders, orders-0: its target port 9094",
         "Job topics: it uses a former listener; its pods need the annotation kraftlet.dev/client: orders-kraftlet",
     ]);
 }
@@ -1032,7 +1041,7 @@ fn other_workloads_with_the_image_are_not_ignored_silently() {
 
     let connect = other("StatefulSet", json!({"name": "a", "image": IMAGE, "args": ["connect-distributed.sh"]}));
     let converted = convert(&connect, &[]);
-    converted.assert_notes(&["StatefulSet other: it is not taken for a node"]);
+    converted.assert_notes(&["StatefulSet other: it is not recognised as a Kafka node"]);
     assert_eq!(converted.object("StatefulSet", "other")["metadata"], json!({"name": "other"}));
 
     let broker = json!({"name": "a", "image": IMAGE, "env": [{"name": "KAFKA_PROCESS_ROLES", "value": "broker"}]});

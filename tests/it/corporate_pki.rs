@@ -230,7 +230,7 @@ fn anchors_that_kafka_cannot_use_are_refused() {
     let root = TestCa::root("root", |_| {});
     let nameless = TestCa::root("", |params| params.distinguished_name = DistinguishedName::new());
     node.mount_leaf(&root, "", |_| {});
-    assert_exit(&node.init_trusting(&(root.pem + &nameless.pem)), 2, &["an empty name", "[TrustAnchorInvalid]"]);
+    assert_exit(&node.init_trusting(&(root.pem + &nameless.pem)), 2, &["an empty issuer name", "[TrustAnchorInvalid]"]);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn leaf_for_servers_suffices_without_client_certificates() {
     let root = TestCa::root("root", |_| {});
     let server_type = CustomExtension::from_oid_content(&[2, 16, 840, 1, 113_730, 1, 1], vec![3, 2, 6, 0x40]);
     node.mount_leaf(&root, "", |leaf| leaf.custom_extensions = vec![server_type.clone()]);
-    assert_exit(&node.init_trusting(&root.pem), 2, &["(nsCertType) does not name client", "[ClientAuthMissing]"]);
+    assert_exit(&node.init_trusting(&root.pem), 2, &["(nsCertType) does not include client", "[ClientAuthMissing]"]);
     node.mount_leaf(&root, "", |leaf| {
         leaf.custom_extensions = vec![server_type];
         leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -259,9 +259,9 @@ fn cipher_suites_of_each_listener_must_fit_the_key() {
         cluster.edit("kind: KafkaCluster\n", &format!("kind: KafkaCluster\nproperties: {{all: {{{line}}}}}\n"));
         cluster.init(&[POD_VARIABLE])
     };
-    let refusal = ["listener INTERNAL can make no handshake", "ECDSA on P-256", "[TlsAlgorithmsUnusable]"];
+    let refusal = ["listener INTERNAL cannot complete any TLS handshake", "ECDSA on P-256", "[TlsAlgorithmsUnusable]"];
     assert_exit(&with_suites_for_rsa("internal"), 2, &refusal);
-    assert_warning(&with_suites_for_rsa("client"), "listener CLIENT can make no handshake");
+    assert_warning(&with_suites_for_rsa("client"), "listener CLIENT cannot complete any TLS handshake");
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn truststore_that_the_agent_cannot_read_is_refused() {
     let file = node.0.path("trust.pem");
     fs::write(&file, half()).unwrap();
     node.0.edit("    source:", &format!("    trust: [{}]\n    source:", file.display()));
-    let refusal = ["truststore of ", " bytes; want at most 1048576", "[CertificateTooLarge]"];
+    let refusal = ["truststore has ", " bytes, expected at most 1048576", "[CertificateTooLarge]"];
     assert_exit(&node.init_trusting(&(half() + &root.pem)), 64, &refusal);
     assert_exit(&node.init_trusting(&root.pem), 0, &[]);
 }

@@ -43,7 +43,11 @@ fn running(pools: &[&str], sets: &[&Value]) -> FakeApiObjects {
 async fn line_for_replicas_takes_effect_or_is_refused() {
     let dedicated = [CONTROLLERS, BROKERS];
     for (pools, properties, want) in [
-        (&[COMBINED][..], "all: {min.insync.replicas: 3}, combined: {min.insync.replicas: 1}", Some("is hidden by")),
+        (
+            &[COMBINED][..],
+            "all: {min.insync.replicas: 3}, combined: {min.insync.replicas: 1}",
+            Some("is overridden by"),
+        ),
         (&[COMBINED], "all: {min.insync.replicas: 1}, combined: {min.insync.replicas: 2}", None),
         (&[COMBINED], "broker: {default.replication.factor: 2}", Some("reaches no node")),
         (&[COMBINED], "broker: {default.replication.factor: 3}", None),

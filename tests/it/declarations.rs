@@ -12,20 +12,20 @@ use serde_json::{Value, json};
 use crate::settings_changes::{assert_refused, commit, config_map, update};
 
 const DEFECTS: [(&str, &str); 17] = [
-    ("{name: a, partitions: 86400000}", "want at most 10000"),
+    ("{name: a, partitions: 86400000}", "expected at most 10000"),
     ("{name: 'a b'}", "the name is invalid"),
     ("{name: '..'}", "the name is invalid"),
     ("{name: a}, {name: a}", "two entries"),
     ("{name: a.b}, {name: a_b}", "two entries"),
     ("{name: __consumer_offsets}", "Kafka creates this topic itself"),
     ("{name: a, partitions: 0}", "below 1"),
-    ("{name: a, replicationFactor: 4}", "at most the 3 brokers"),
+    ("{name: a, replicationFactor: 4}", "at most 3 (the number of brokers)"),
     ("{name: a, config: {log.retention.ms: 1}}", "did you mean retention.ms?"),
-    ("{name: a, config: {retention.ms: 7d}}", "want a whole number from -1"),
+    ("{name: a, config: {retention.ms: 7d}}", "expected a whole number from -1"),
     ("{name: a, config: {message.format.version: '3.0'}}", "Kafka 4.0 has removed the config"),
     ("{name: a, config: {message.timestamp.difference.max.ms: 1}}", "use message.timestamp.before.max.ms and"),
     ("{name: a, config: {retention.days: 1}}", "have no config"),
-    ("{name: a, partitions: -1}", "for the default, leave it out"),
+    ("{name: a, partitions: -1}", "omit it to use the default"),
     ("{name: a, config: {min.compaction.lag.ms: 2, max.compaction.lag.ms: 1}}", "must not be above max.compaction"),
     ("{name: a, config: {remote.storage.enable: true, cleanup.policy: compact}}", "a compacted topic cannot have"),
     (
@@ -61,7 +61,7 @@ async fn new_entry_is_checked_with_the_defaults() {
         ("unclean.leader.election.enable: true", "config: {unclean.leader.election.enable: false}", None),
         ("log.cleaner.max.compaction.lag.ms: 1", "config: {min.compaction.lag.ms: 2}", Some("declare both")),
         ("", "config: {remote.storage.enable: true}", Some("without tiered storage")),
-        ("", "config: {confluent.value.schema.validation: false}", Some("unless your image has it")),
+        ("", "config: {confluent.value.schema.validation: false}", Some("unless your image supports it")),
     ] {
         let before = format!("properties: {{all: {{{properties}}}}}");
         let now = format!("{before}\ntopics: [{{name: a, {entry}}}]");

@@ -249,8 +249,8 @@ async fn pod_that_cannot_be_created_again_stays() {
             };
             accept("DisruptionUnchecked");
             let message = refusal(&objects, request.clone()).await;
-            assert!(message.contains("it could not start again") && message.contains(want), "{want}: {message}");
-            assert!(message.contains("Repair that first") && !message.contains("annotate"), "{message}");
+            assert!(message.contains("it would fail to restart") && message.contains(want), "{want}: {message}");
+            assert!(message.contains("Fix that first") && !message.contains("annotate"), "{message}");
             accept("DisruptionUnsafe");
             assert_eq!(refusal(&objects, request).await, "");
         }
@@ -403,7 +403,7 @@ async fn refusal_that_passes_by_itself_advises_no_force() {
     {
         let (port, _agent) = start_agent(json!(reasons.map(|reason| json!({"reason": reason, "message": ""})))).await;
         let message = refusal(&cluster(port), eviction("events-0")).await;
-        assert_eq!(message.contains("passes by itself"), is_passing, "{message}");
+        assert_eq!(message.contains("This is temporary"), is_passing, "{message}");
         assert_eq!(message.contains("kubectl annotate"), !is_passing, "{message}");
     }
 }

@@ -88,7 +88,7 @@ fn causes_are_listed_before_their_consequences() {
     let want = ["LogDirNodeIdMismatch", "SecretFileExposed", "RestartPending", "EngineJarMismatch"];
     assert_eq!(reasons(&findings), want);
     assert_eq!(consequences(&findings), ["KafkaNotRunning", "QuorumForming", "AgentNotRunning"]);
-    assert_eq!(findings[2]["evidence"][0], "num.partitions is unset; want 5");
+    assert_eq!(findings[2]["evidence"][0], "num.partitions is unset, expected 5");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn edited_file_explains_why_kafka_is_not_running() {
     let findings = findings(&cluster, 1, &[]);
     assert_eq!(reasons(&findings), ["PropertiesMismatch"]);
     assert_eq!(findings[0]["severity"], "critical");
-    assert_eq!(findings[0]["evidence"][0], "node.id is 7; want 0");
+    assert_eq!(findings[0]["evidence"][0], "node.id is 7, expected 0");
     assert_eq!(consequences(&findings), ["KafkaNotRunning", "QuorumForming", "AgentNotRunning"]);
 }
 
@@ -111,7 +111,7 @@ fn unusable_truststore_is_named() {
     let name = "pods/demo-0/run/tls/node/truststore.pem";
     let (truststore, other_ca) = (cluster.path(name), fs::read_to_string(other.path(name)).unwrap());
     for (content, reason, want) in [
-        (other_ca.as_str(), "ChainIncomplete", "truststore.pem has CN=kraftlet CA "),
+        (other_ca.as_str(), "ChainIncomplete", "truststore.pem contains CN=kraftlet CA "),
         ("no certificate", "StoreInvalid", "truststore.pem has no usable content"),
     ] {
         // It is read-only.

@@ -74,7 +74,7 @@ fn needed_restart_and_each_new_leaf_have_events() {
     let events = bench.events_of("LeafRenewed");
     let mut notes: Vec<&str> = events.iter().map(|one| one["note"].as_str().unwrap()).collect();
     notes.sort_unstable();
-    let leaf = "(leaf 9f91161f, valid until 2027-01-15T08:02:00Z): every channel uses the new leaf";
+    let leaf = "(fingerprint 9f91161f, valid until 2027-01-15T08:02:00Z): every channel uses the new leaf";
     assert_eq!(notes, [format!("certificate client {leaf}"), format!("certificate node {leaf}")]);
     for event in &events {
         assert_eq!((&event["type"], &event["action"]), (&json!("Normal"), &json!("Watch")));

@@ -41,7 +41,7 @@ fn init_formats_with_the_ids_of_the_record() {
     assert_exit(&output, 0, &[]);
     // The webhook refuses `formed` in settings without an id.
     let printed = text(&output.stdout) + &text(&output.stderr);
-    assert!(printed.contains("the webhook records that") && !printed.contains("formed: true"), "{printed}");
+    assert!(printed.contains("the webhook marks it as formed") && !printed.contains("formed: true"), "{printed}");
     let meta = fs::read_to_string(cluster.path("pods/demo-0/data/meta.properties")).unwrap();
     assert!(meta.contains(CLUSTER_ID) && meta.contains(DIRECTORY_ID), "{meta}");
     assert!(fs::read_to_string(cluster.path("pods/demo-0/run/accepted-settings.json")).unwrap().contains(CLUSTER_ID));
@@ -51,7 +51,7 @@ fn init_formats_with_the_ids_of_the_record() {
 fn empty_disk_of_a_formed_cluster_is_not_taken_for_new() {
     let cluster = without_ids();
     record(&cluster, CLUSTER_ID, true);
-    let advice = "all its disks were deleted on purpose: `kubectl kraftlet doctor --cluster demo` checks that";
+    let advice = "all its disks were deleted on purpose: `kubectl kraftlet doctor --cluster demo` checks this";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 2, &["EmptyDiskOtherControllersMissing", advice]);
     let flipped = LocalCluster::new(&["--replicas", "1"]);
     flipped.edit("formed: false", "formed: true");
@@ -84,7 +84,7 @@ fn disk_of_a_lost_record_is_kept_and_its_id_named() {
     assert_exit(
         &output,
         2,
-        &[CLUSTER_ID, "do not delete the disk", "kubectl patch", "revocations are not on the disks"],
+        &[CLUSTER_ID, "do not delete the disk", "kubectl patch", "revocations are not stored on the disks"],
     );
     assert_eq!(text(&output.stdout), "");
 }

@@ -268,7 +268,7 @@ fn accepted_order_has_a_number_to_query_its_result() {
             "node demo-0 has no certificate moon",
         ),
         (request("POST", "/v1/renew", ORDER_HEADER, "{\"what\": 1}"), "unknown field `what`"),
-        (request("POST", "/v1/forget-old-trust", ORDER_HEADER, ""), "the order names no certificate"),
+        (request("POST", "/v1/forget-old-trust", ORDER_HEADER, ""), "the request does not specify a certificate"),
         (request("POST", "/v1/renew", "", ""), "BrowserRequestRejected"),
         (
             request("POST", "/v1/renew", "x-kraftlet: order\r\norigin: http://localhost\r\n", ""),
@@ -337,7 +337,7 @@ fn oversized_request_does_not_affect_the_next_one() {
     }
     let order = request("POST", "/v1/renew", ORDER_HEADER, &format!("{{\"certificate\": \"{long}\"}}"));
     let answer = send_raw(agent.orders, &order);
-    assert!(answer.contains("want at most 4096 bytes") || answer.is_empty(), "{answer}");
+    assert!(answer.contains("expected at most 4096 bytes") || answer.is_empty(), "{answer}");
 }
 
 #[test]
@@ -472,7 +472,7 @@ fn status_of_a_healthy_cluster_exits_with_0() {
     let output = text(&one.stdout);
     for want in [
         "demo-0: healthy, restart pending, node 0, broker,controller, managed, agent 0.1.0\n\nquorum: Degraded since 2027-01-15T08:00:20Z, reported by demo-0: ",
-        "\nleader 1, epoch 7, high watermark 4711, 3 voters, none may fail, observed ",
+        "\nleader 1, epoch 7, high watermark 4711, 3 voters, none can fail, observed ",
         "\n\nVOTER  STATUS    LAG  LAST FETCH\n0      CaughtUp  0    0s ago\n",
         "\n\nNODE    QUORUM    BROKER    READY\ndemo-0  CaughtUp  Unfenced  yes\n",
         "\n\nNODE    CERTIFICATE  STATE    LEAF      NEXT RENEWAL",
@@ -547,7 +547,7 @@ fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
     }
     let all = [
         "demo-1 is not healthy: RestartNeeded [HealthCheckFailed]",
-        "demo-2 is not healthy: listener CLIENT uses an expired leaf",
+        "demo-2 is not healthy: listener CLIENT uses an expired certificate",
     ];
     assert_exit(&fleet.run(&["status", "--all"]), 1, &all);
 
@@ -561,7 +561,7 @@ fn status_exits_with_1_if_unhealthy_and_2_if_unknown() {
     let address = fleet.agents[0].read.to_string();
     assert_exit(&fleet.run(&["status", "--settings", "/nowhere", "--address", &address]), 0, &[]);
     assert_exit(&fleet.run(&["status", "--settings", "/nowhere"]), 64, &["[FileUnreadable]"]);
-    assert_exit(&fleet.run(&["status", "--address", "moon"]), 2, &["\"moon\" is not an address; want host:port"]);
+    assert_exit(&fleet.run(&["status", "--address", "moon"]), 2, &["\"moon\" is not an address, expected host:port"]);
 }
 
 #[test]
@@ -602,12 +602,12 @@ fn exit_code_of_renew_is_the_result_of_the_order() {
     );
     let taken = fleet.run(&["renew"]);
     assert_exit(&taken, 0, &[]);
-    assert!(text(&taken.stdout).starts_with("demo-0: accepted as order 1800000000001"), "{}", text(&taken.stdout));
+    assert!(text(&taken.stdout).starts_with("demo-0: accepted as request 1800000000001"), "{}", text(&taken.stdout));
 
     let fleet = TestFleet::new(6, vec![healthy_snapshot("demo-0")], |_| OrderState::Running);
     let want = "demo-0: not done after 1 s: listener CLIENT still presents leaf 5f3a91c2 (Verifying) [OrderTimedOut]";
     assert_exit(&fleet.run(&["renew", "--wait", "--timeout", "1s"]), 1, &[want]);
-    assert_exit(&fleet.run(&["renew", "--timeout", "soon"]), 64, &["want a duration such as 90s or 2m"]);
+    assert_exit(&fleet.run(&["renew", "--timeout", "soon"]), 64, &["expected a duration such as 90s or 2m"]);
     assert_exit(&fleet.run(&["forget-old-trust"]), 64, &["--certificate <NAME>"]);
 }
 
@@ -619,7 +619,7 @@ fn nodes_with_the_same_orders_address_are_rejected() {
     let without: String =
         without.lines().filter(|line| !line.starts_with("bindHost")).map(|line| format!("{line}\n")).collect();
     fs::write(&settings, without).unwrap();
-    let want = ["the agents of demo-0 and demo-1 both accept orders at 127.0.0.1:", "[AgentAddressDuplicate]"];
+    let want = ["the agents of demo-0 and demo-1 both accept commands at 127.0.0.1:", "[AgentAddressDuplicate]"];
     assert_exit(&fleet.run(&["renew", "--all"]), 64, &want);
     assert_eq!(fleet.received_orders(), [""; 0]);
     let address = fleet.agents[1].orders.to_string();

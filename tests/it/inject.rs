@@ -157,7 +157,7 @@ fn settings_in_other_files_are_found() {
         output,
         format!(
             "warning: a.yaml: Deployment events: its template requests kraftlet, which is added only to StatefulSets and Pods; it is not changed\n\
-         Deployment events: skipped: it is no StatefulSet or Pod\n{MARK_NOTE}\n"
+         Deployment events: skipped: it is not a StatefulSet or a Pod\n{MARK_NOTE}\n"
         )
     );
     let (code, out, output) = inject([&with_tab, set]);
@@ -176,7 +176,7 @@ fn webhook_adds_the_signer_ca_that_inject_does_not_know() {
     let given = ManifestInputs { namespace: Some("prod".to_owned()), config, ..ManifestInputs::default() };
     let manifest = example("combined/settings") + "---\n" + &example("combined/kafka");
     let (_, warnings) = inject::inject_files(&[&manifest], &given).remove(0).unwrap();
-    assert!(warnings.len() == 1 && warnings[0].ends_with("without the webhook, want --signer-ca"), "{warnings:?}");
+    assert!(warnings.len() == 1 && warnings[0].ends_with("without the webhook, pass --signer-ca"), "{warnings:?}");
     let refusals = inject::plan_policies(&[&manifest], &given).remove(0).unwrap_err();
     assert_eq!(refusals[0].reason(), Reason::SignerCaMissing);
 
@@ -213,7 +213,7 @@ fn closed_standard_error_does_not_end_inject() {
 fn settings_without_a_namespace_are_named() {
     let set = example("combined/kafka").replace("\nmetadata:\n", "\nmetadata:\n  namespace: prod\n");
     let refusals = inject::inject_files(&[&set, &example("combined/settings")], &ManifestInputs::default()).remove(0);
-    assert!(refusals.unwrap_err()[0].to_string().ends_with("has no namespace; want --namespace prod"));
+    assert!(refusals.unwrap_err()[0].to_string().ends_with("has no namespace, so pass --namespace prod"));
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_signer_ca_with_a_private_key_is_refused() {
     let (code, printed, message) = inject(&format!("{ca}{key}"));
     assert_eq!((code, printed), (64, Vec::new()));
     let line = ca.lines().count() + 1;
-    assert!(message.contains(&format!("ca.pem: line {line}: a private key in a file of public")), "{message}");
+    assert!(message.contains(&format!("ca.pem: line {line}: found a private key in a file of public")), "{message}");
     let secret = key.lines().nth(1).unwrap();
     assert!(!message.contains(secret));
 }
@@ -332,9 +332,9 @@ fn report_has_a_line_for_each_object_with_pods() {
         MARK_NOTE,
         "StatefulSet events: injected",
         MARK_NOTE,
-        "StatefulSet events: unchanged: it has kraftlet",
+        "StatefulSet events: unchanged: it already has kraftlet",
         "Pod a: skipped: its pods have no annotation kraftlet.dev/inject: \"true\"",
-        "Deployment b: skipped: it is no StatefulSet or Pod",
+        "Deployment b: skipped: it is not a StatefulSet or a Pod",
     ];
     assert_eq!(inject::report(&[MANIFEST, INJECTED, others], &inputs), want);
 }
@@ -445,7 +445,7 @@ fn init_gets_the_image_profile() {
         json!([variable("KAFKA_CFG_NODE_ID", "7"), variable("KAFKA_KRAFT_CLUSTER_ID", "$(ID)")]);
     assert_eq!(
         manage(&pod, &cluster).unwrap_err().to_string(),
-        "container kafka: remove these variables; kraftlet new-cluster --from FILE does that for a new cluster, and kubectl kraftlet adopt for one with data:\n  KAFKA_CFG_NODE_ID: `node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal"
+        "container kafka: remove these variables; kraftlet new-cluster --from FILE does this for a new cluster, and kubectl kraftlet adopt for a cluster with data:\n  KAFKA_CFG_NODE_ID: `node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal"
     );
 }
 
@@ -492,7 +492,7 @@ fn refusal_has_a_reason_and_a_message() {
     check(
         &|pod| pod["spec"]["containers"][0]["volumeMounts"] = json!([]),
         "MountMissing",
-        "container kafka has no mount for /var/lib/kafka/data/log, a log directory in the settings; want a persistent volume there, or another storage.logDirs",
+        "container kafka has no mount for /var/lib/kafka/data/log, a log directory in the settings; mount a persistent volume there, or change storage.logDirs",
     );
     check(
         &|pod| {
@@ -503,7 +503,7 @@ fn refusal_has_a_reason_and_a_message() {
             ]);
         },
         "PropertiesInvalid",
-        "container kafka: remove these variables; kraftlet new-cluster --from FILE does that for a new cluster, and kubectl kraftlet adopt for one with data:\n  KAFKA_LOG_DIRS: `log.dirs` cannot be set here; its value comes from `storage`\n  KAFKA_NODE_ID: `node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal",
+        "container kafka: remove these variables; kraftlet new-cluster --from FILE does this for a new cluster, and kubectl kraftlet adopt for a cluster with data:\n  KAFKA_LOG_DIRS: `log.dirs` cannot be set here; its value comes from `storage`\n  KAFKA_NODE_ID: `node.id` cannot be set here; its value comes from `pools[].nodeIds` and the pod's ordinal",
     );
     check(
         &|pod| pod["spec"]["containers"] = json!([{"name": "a"}, {"name": "b"}]),
@@ -513,17 +513,17 @@ fn refusal_has_a_reason_and_a_message() {
     check(
         &|pod| pod["spec"]["securityContext"] = json!({"runAsUser": 0}),
         "ContainerRunsAsRoot",
-        "container kafka runs as root; want a `runAsUser` above 0",
+        "container kafka runs as root; set `runAsUser` to a value above 0",
     );
     check(
         &|pod| pod["metadata"]["annotations"]["kraftlet.dev/image-profile"] = json!("redpanda"),
         "AnnotationInvalid",
-        "annotation kraftlet.dev/image-profile: \"redpanda\"; want one of apache, confluent, bitnami, kubedb, strimzi",
+        "annotation kraftlet.dev/image-profile is \"redpanda\", expected one of apache, confluent, bitnami, kubedb, strimzi",
     );
     check(
         &|pod| pod["metadata"]["labels"]["kraftlet.dev/cluster"] = json!("orders"),
         "LabelMismatch",
-        "label kraftlet.dev/cluster is \"orders\"; want \"events\", the name of the cluster, or no such label",
+        "label kraftlet.dev/cluster is \"orders\"; set it to \"events\", the name of the cluster, or remove it",
     );
     check(
         &|pod| pod["spec"]["containers"] = json!(["kafka"]),
@@ -536,7 +536,7 @@ fn refusal_has_a_reason_and_a_message() {
             pod["metadata"]["labels"]["kraftlet.dev/cluster"] = json!("orders");
         },
         "ContainerRunsAsRoot",
-        "container kafka runs as root; want a `runAsUser` above 0\nlabel kraftlet.dev/cluster is \"orders\"; want \"events\", the name of the cluster, or no such label",
+        "container kafka runs as root; set `runAsUser` to a value above 0\nlabel kraftlet.dev/cluster is \"orders\"; set it to \"events\", the name of the cluster, or remove it",
     );
     let set = ControllingOwner { name: "events", service: Some("other"), namespace: None };
     let refusal = inject::manage(&pod(), set, &good, &injection_config()).unwrap_err();
@@ -565,7 +565,8 @@ fn accept_annotation_turns_refusal_into_warning() {
     let message = "container kafka: its command does not name /run/kraftlet/server.properties, which Kafka must be started with; remove command and args";
     check(&young, &command, "CommandMismatch", message);
     let disk = |pod: &mut Value| pod["spec"]["volumes"][0] = json!({"name": "data", "emptyDir": {}});
-    let message = "container kafka keeps Kafka's logs on the volume data, an emptyDir: they are deleted with the pod";
+    let message =
+        "container kafka keeps Kafka's logs on the volume data, an emptyDir, so they are deleted with the pod";
     check(&formed, &disk, "DiskEphemeral", message);
     // A test cluster may have such disks.
     let mut pod = pod();
@@ -578,7 +579,7 @@ fn secret_needs_the_annotation_of_the_pod() {
     let settings = cluster("certificates: {node: {source: {secret: {name: passwords}}}}\n");
     let mut pod = pod();
     let refusal = manage(&pod, &settings).unwrap_err();
-    let want = "certificate node: the settings take it from the Secret passwords, which the pod does not allow; want the annotation kraftlet.dev/secrets: passwords";
+    let want = "certificate node: the settings take it from the Secret passwords, which the pod does not allow; add the annotation kraftlet.dev/secrets: passwords";
     assert_eq!((refusal.reason().name(), refusal.to_string().as_str()), ("SecretNotAllowed", want));
     pod["metadata"]["annotations"]["kraftlet.dev/secrets"] = json!("tls,passwords");
     assert!(manage(&pod, &settings).is_ok());
@@ -594,8 +595,8 @@ fn other_kafka_release_and_host_network_are_warnings() {
     assert_eq!(
         plan.warnings,
         [
-            "container kafka: the image confluentinc/cp-kafka:7.9.1 has Kafka 3.9; the settings have kafkaVersion 4.4.0",
-            "the pod has hostNetwork: every process of its machine can order a stop or a renewal on port 9641"
+            "container kafka: the image confluentinc/cp-kafka:7.9.1 has Kafka 3.9, but the settings have kafkaVersion 4.4.0",
+            "the pod has hostNetwork: any process on its machine can request a stop or a renewal on port 9641"
         ]
     );
 }
@@ -617,16 +618,16 @@ fn fields_changed_after_injection_are_restored() {
     let drop_policy = |pod: &mut Value| {
         pod["spec"]["initContainers"][1].as_object_mut().unwrap().remove("restartPolicy").unwrap();
     };
-    let warning = "initContainers kraftlet: restartPolicy was changed after the injection and is restored";
+    let warning = "initContainers kraftlet: restartPolicy was changed after the injection and has been restored";
     assert_eq!(check(&drop_policy, &[warning]), injected);
     let other_volume = |pod: &mut Value| pod["spec"]["volumes"][1] = json!({"name": "kraftlet-run", "emptyDir": {}});
-    let warning = "volumes kraftlet-run: source was changed after the injection and is restored";
+    let warning = "volumes kraftlet-run: source was changed after the injection and has been restored";
     assert_eq!(check(&other_volume, &[warning]), injected);
     let old_hook = |pod: &mut Value| {
         let get = json!({"httpGet": {"path": "/v1/prestop", "port": 9640}});
         pod["spec"]["containers"][0]["lifecycle"]["preStop"] = get;
     };
-    let warning = "container kafka: the preStop hook was changed after the injection and is restored";
+    let warning = "container kafka: the preStop hook was changed after the injection and has been restored";
     assert_eq!(check(&old_hook, &[warning]), injected);
     // Other webhooks may add to it, and a registry may be mirrored.
     let added = |pod: &mut Value| {
@@ -788,7 +789,7 @@ fn settings_are_validated_at_admission() {
         &SETTINGS.replace("replicas: 3", "replicas: 3, nodeIds: {first: 1}"),
         Some(&SETTINGS.replace("replicas: 3", "replicas: 3, ordinalsStart: 1")),
         Err(
-            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost; want one at a time, so go to 4 first. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost: change one at a time, so scale to 4 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     // Two new controllers would be a majority without any record of the first one.
@@ -796,7 +797,7 @@ fn settings_are_validated_at_admission() {
         SETTINGS,
         Some(&with_replicas(1)),
         Err(
-            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost; want one at a time, so go to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: 2 controllers would be added or removed at once, and committed records could be lost: change one at a time, so scale to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     let dynamic = |count: u32| format!("{}formed: true\nquorum: {{type: dynamic}}\n", with_replicas(count));
@@ -806,7 +807,7 @@ fn settings_are_validated_at_admission() {
         &dynamic(1),
         Some(&dynamic(3)),
         Err(
-            "pools[].replicas: only 1 of 3 controllers would remain; want at least half of them in each step, so go to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
+            "pools[].replicas: only 1 of 3 controllers would remain: keep at least half of them in each step, so scale to 2 first. If the cluster has never run, delete the ConfigMap and create it again",
         ),
     );
     let single = with_replicas(1);
@@ -918,14 +919,14 @@ fn stateful_set_may_be_applied_before_its_settings() {
     let wrong = validation::plan_managed(&question, without_key, &injection_config()).unwrap_err();
     assert_eq!(
         (wrong.reason().name(), wrong.to_string().as_str()),
-        ("SettingsMissing", "ConfigMap events has no key cluster.yaml; want the settings there")
+        ("SettingsMissing", "ConfigMap events has no key cluster.yaml: put the settings under that key")
     );
     // The signer may be installed next. Pods are refused until then.
     let without = InjectionConfig { signer_ca: None, ..injection_config() };
     let decide = |question| validation::plan_managed(question, Ok(Arc::clone(&good)), &without);
     assert_eq!(
         decide(&question).unwrap().warnings,
-        ["pods are refused until the signer is installed: its CA is unknown"]
+        ["pods are refused until the signer is installed, because the signer's CA is unknown"]
     );
     let mut member = pod();
     member["metadata"]["ownerReferences"] =
@@ -948,7 +949,7 @@ fn pod_with_too_many_mounts_is_refused() {
             .map_err(|refusal| refusal.to_string())
     };
     assert_eq!(needs(256), Ok(()));
-    assert_eq!(needs(257), Err("the pod has 257 volumeMounts; want at most 256".to_owned()));
+    assert_eq!(needs(257), Err("the pod has 257 volumeMounts, expected at most 256".to_owned()));
 }
 
 #[test]
@@ -961,7 +962,7 @@ fn review_response_has_a_bounded_size() {
     assert!(outcome.is_err() && inject::render_review("u-1", &outcome).len() < 8192);
     let review = json!({"apiVersion": "admission.k8s.io/v1", "request": {"uid": long, "resource": {}, "object": {}}});
     let refused = inject::parse_review(review.to_string().as_bytes()).unwrap_err();
-    assert_eq!(refused.to_string(), "the uid of the review has 1048576 bytes; want at most 128");
+    assert_eq!(refused.to_string(), "the uid of the review has 1048576 bytes, expected at most 128");
 }
 
 #[test]

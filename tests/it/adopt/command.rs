@@ -66,7 +66,7 @@ fn settings_are_printed_and_secrets_only_written() {
     );
 
     let (code, _, error) = adopt(root.path(), "events-controller --folder new");
-    assert!(code == 64 && error.contains("new exists"), "{error}");
+    assert!(code == 64 && error.contains("new already exists"), "{error}");
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn cluster_that_cannot_be_read_completely_is_an_error() {
     fs::remove_file(pod("events-controller-2/server.properties")).unwrap();
     check("events-controller", "cannot read pod events-controller-2: server.properties is missing");
     fs::write(pod("events-controller-1/process"), "").unwrap();
-    check("events-controller", "cannot read pod events-controller-1: no Kafka runs in its container kafka");
+    check("events-controller", "cannot read pod events-controller-1: Kafka is not running in its container kafka");
     fs::remove_file(pod("events-controller-0/process")).unwrap();
-    check("events-controller", "cannot read pod events-controller-0: kubectl has ended with exit status: 1");
+    check("events-controller", "cannot read pod events-controller-0: kubectl failed with exit status: 1");
 }

@@ -291,7 +291,7 @@ fn what_cannot_be_carried_over_is_named() {
         (hand_made("zookeeper.metadata.migration.enable=true"), "finish the migration first"),
         (changed("/spec/template/spec/securityContext/runAsUser", json!(0)), "runs as root"),
         (changed("/status/updatedReplicas", json!(2)), "finish its update first"),
-        (RunningSet::bitnami().with(&format!("{standard}User:controller_user")), "have no super user with the same"),
+        (RunningSet::bitnami().with(&format!("{standard}User:controller_user")), "has no super user with the same"),
         (bitnami_with_tls("legacy.p12"), "the certificate of listener CLIENT of events-controller-0: PKCS12 store"),
     ] {
         check_obstacle(&running(&[set]), want);

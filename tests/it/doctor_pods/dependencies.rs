@@ -79,7 +79,7 @@ fn deleted_or_invalid_settings_are_critical() {
     proxied.objects.put(SETTINGS, json!({"data": {"cluster.yaml": "apiVersion: kraftlet.dev/v1\nnmae: events\n"}}));
     check_first(&proxied, 1, "SettingsInvalid", "nmae", STATUS);
     proxied.objects.remove(SETTINGS);
-    let all = check_first(&proxied, 1, "SettingsMissing", "no pod can be created again", STATUS);
+    let all = check_first(&proxied, 1, "SettingsMissing", "no pod can be recreated", STATUS);
     assert_eq!((&all[1]["reason"], &all[1]["next"]), (&json!("RestartPending"), &json!(STATUS)));
 }
 
@@ -110,8 +110,8 @@ fn signer_does_not_concern_a_cluster_without_it() {
 #[test]
 fn missing_permissions_leave_a_cluster_healthy() {
     for (path, want) in [
-        (MUTATING, "webhook and signer: no permission"),
-        (LEASE, "webhook and signer: no permission"),
+        (MUTATING, "the webhook and the signer: no permission"),
+        (LEASE, "the webhook and the signer: no permission"),
         (CONFIG_MAPS, "webhook: "),
         (SETTINGS, "the settings: "),
         (MACHINE, "machines and racks: no permission"),
@@ -128,7 +128,7 @@ fn missing_permissions_leave_a_cluster_healthy() {
 fn missing_pod_has_the_event_of_its_rejection() {
     let proxied = cluster();
     proxied.objects.edit(STATEFUL_SET, |set| set["spec"]["replicas"] = json!(3));
-    check_first(&proxied, 1, "PodsMissing", "has 2 pods; want 3", "kubectl events --namespace prod");
+    check_first(&proxied, 1, "PodsMissing", "has 2 pods, expected 3", "kubectl events --namespace prod");
 
     for (name, minutes, message) in [("a", 9, "exceeded quota"), ("b", 1, "denied the request"), ("c", 5, "timeout")] {
         let event = json!({"reason": "FailedCreate", "lastTimestamp": minutes_ago(minutes), "message": message});
@@ -174,7 +174,11 @@ fn only_an_unready_pod_without_its_agent_is_to_be_deleted() {
             pod["status"]["conditions"][0]["status"] = json!(ready);
         });
         let all = check_first(&proxied, 1, "PodNotInjected", "created without kraftlet", CHECK);
-        assert_eq!(all[0]["cause"].to_string().contains("is healthy, delete the pod"), want, "{all:#?}");
+        assert_eq!(
+            all[0]["cause"].to_string().contains("reports a healthy installation, delete the pod"),
+            want,
+            "{all:#?}"
+        );
     }
 }
 
@@ -242,7 +246,7 @@ fn pod_that_is_not_scheduled_names_the_machine_with_its_disk() {
         json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["worker-2"]}]});
     let volume = json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}});
     proxied.objects.put("/api/v1/persistentvolumes/v", volume);
-    let all = check_first(&proxied, 1, "MachineNotReady", "its disk data-events-1", REPLACE);
+    let all = check_first(&proxied, 1, "MachineNotReady", "the pod's disk data-events-1", REPLACE);
     assert_eq!(all[0]["subject"], "events-1: machine worker-2");
 }
 

@@ -142,7 +142,7 @@ fn unread_log_is_named_with_its_cause() {
     let proxied = cluster_with_ended_kafka(&terminated(1, "Error", 2), "");
     proxied.objects.set_refusal(&format!("{POD}/log"), 403, "forbidden");
     let all = check_first(&proxied, 1, "KafkaEnded", "no permission to get pods/log", KAFKA_LOG);
-    assert_eq!(all[0]["cause"], "Kafka has ended with exit code 1");
+    assert_eq!(all[0]["cause"], "Kafka has exited with code 1");
     let running = cluster_with_unready_pod();
     running.objects.set_refusal(&format!("{POD}/log"), 403, "forbidden");
     let describe = "kubectl describe pod events-1 --namespace prod";
@@ -152,9 +152,9 @@ fn unread_log_is_named_with_its_cause() {
 #[test]
 fn log_in_json_is_reported_as_not_checked() {
     let entry = r#"{"level":"ERROR","message":"Error","exception":"java.lang.OutOfMemoryError: Java heap space"}"#;
-    let unread = "it has a format that doctor cannot read";
+    let unread = "the log has a format that doctor cannot read";
     let ended = cluster_with_ended_kafka(&terminated(1, "Error", 2), entry);
-    check_first(&ended, 1, "KafkaEnded", &format!("not checked: its log: {unread}"), KAFKA_LOG);
+    check_first(&ended, 1, "KafkaEnded", &format!("not checked: Kafka's log: {unread}"), KAFKA_LOG);
 
     let plain = "[2026-01-01 10:00:00,000] INFO Kafka Server started";
     for (lines, is_unread) in
@@ -289,7 +289,7 @@ fn crash_of_a_ready_pod_is_a_warning_for_an_hour() {
         proxied.objects.edit(POD, |pod| pod["status"]["containerStatuses"][0]["lastState"] = last_state);
         proxied
     };
-    check_first(&crashed(50), 0, "KafkaOomKilled", "it runs again", KAFKA_LOG);
+    check_first(&crashed(50), 0, "KafkaOomKilled", "it is running again", KAFKA_LOG);
     assert_eq!(findings(&crashed(70), 0), Vec::<Json>::new());
 }
 
@@ -332,7 +332,7 @@ fn error_of_init_explains_the_pod_and_its_agent() {
     });
     set_log(&proxied, "kraftlet-init", true, "");
     let next = "kubectl logs events-1 --container kraftlet-init --previous --namespace prod";
-    let text = "`init` has ended with exit code 2: the key does not belong to leaf 5f3a91c2 [KeyMismatch]";
+    let text = "`init` has exited with code 2: the key does not belong to leaf 5f3a91c2 [KeyMismatch]";
     assert_eq!(check_first(&proxied, 1, "InitFailed", text, next).len(), 1);
 
     let error = format!("error: {}; want a leader [EmptyDiskLeaderMissing]\n", "Connection refused, ".repeat(40));
@@ -392,7 +392,7 @@ fn no_restart_is_advised_while_a_changed_node_is_down() {
         let deadline = now + Duration::from_secs(3600);
         snapshot.conditions.push(HealthCondition::new(Reason::RestartNeeded, "Kafka must be restarted", now, deadline));
     });
-    let text = "after a change of the settings (num.io.threads); do not restart the other nodes";
+    let text = "after a change to the settings (num.io.threads); do not restart the other nodes";
     let all = check_first(&proxied, 1, "NodeDownAfterChange", text, KAFKA_LOG);
     assert!(all[0]["evidence"].to_string().contains("Invalid value many"), "{all:#?}");
     assert_eq!(Vec::from_iter(all[1..].iter().map(|finding| &finding["reason"])), ["RestartPending", "RestartNeeded"]);
@@ -409,7 +409,7 @@ fn no_restart_is_advised_while_a_changed_node_is_down() {
 fn changed_template_is_a_change_too() {
     let proxied = cluster_with_ended_kafka(&terminated(137, "OOMKilled", 2), "");
     change_template(&proxied, "OnDelete", &["events-1"]);
-    let all = check_first(&proxied, 1, "NodeDownAfterChange", "a change of the pod template", KAFKA_LOG);
+    let all = check_first(&proxied, 1, "NodeDownAfterChange", "a change to the pod template", KAFKA_LOG);
     assert_eq!((&all[1]["reason"], &all[1]["next"]), (&json!("PodTemplateOutdated"), &json!(STATUS)));
 }
 

@@ -150,7 +150,12 @@ fn forced_stop_names_no_healthy_pod() {
         ("restart events-1 --timeout 1s", None),
     ] {
         let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, command);
-        let pods = printed.split_once("if only a restart of ").and_then(|(_, rest)| rest.split(" helps").next());
+        let (before, after) = if command == "doctor" {
+            ("if the only fix is to restart ", ", see ")
+        } else {
+            ("if only a restart of ", " helps")
+        };
+        let pods = printed.split_once(before).and_then(|(_, rest)| rest.split(after).next());
         assert_eq!(pods, want, "{command}: {printed}{failed}");
     }
 }
@@ -187,16 +192,17 @@ fn wrong_clock_comes_before_its_consequences() {
     edit_status(&proxied, "events-2", |snapshot| snapshot.taken_at -= Duration::from_hours(1));
     let first = findings(&proxied, 1).remove(0);
     assert_eq!((&first["reason"], &first["pod"]), (&json!("ClockNotSynchronized"), &json!("events-2")));
-    assert!(first["cause"].as_str().unwrap().contains(" s behind that of events-0, events-1"), "{first:#}");
+    assert!(first["cause"].as_str().unwrap().contains(" s behind the time on events-0, events-1"), "{first:#}");
 }
 
 #[test]
 fn name_that_leads_to_another_node_is_named() {
     let proxied = three_nodes();
     fail_links(&proxied, &[(0, 2), (1, 2)], Reason::TlsHandshakeFailed, Some("10.0.0.1"));
-    let want = "NodeAddressMismatch events-2: DNS: its name does not lead to it from events-0, events-1";
-    let line =
-        "from events-0, events-1 to events-2: the name resolves to 10.0.0.1, the address of events-1; want 10.0.0.2";
+    let want =
+        "NodeAddressMismatch events-2: DNS: the pod's DNS name does not resolve to its address from events-0, events-1";
+    let line = "from events-0, events-1 to events-2: the name resolves to 10.0.0.1, the address of events-1, \
+         expected 10.0.0.2";
     assert_eq!(check_first(&proxied, want)["evidence"], json!([line]));
 }
 
@@ -204,7 +210,7 @@ fn name_that_leads_to_another_node_is_named() {
 fn pod_with_a_wrong_resolver_is_named() {
     let proxied = three_nodes();
     fail_links(&proxied, &[(1, 2)], Reason::KafkaNotRunning, Some("10.9.9.9"));
-    let cause = "in this pod, the names of peers do not lead to them: events-2";
+    let cause = "in this pod, the DNS names of these peers do not resolve to their addresses: events-2";
     check_first(&proxied, &format!("NodeAddressMismatch events-1: DNS: {cause}"));
 }
 
@@ -213,7 +219,7 @@ fn node_with_the_most_failed_links_is_named() {
     let proxied = three_nodes();
     add_consequence(&proxied);
     fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], Reason::PeerUnreachable, None);
-    let cause = "it cannot be reached from events-0, events-2, and it cannot reach events-0, events-2";
+    let cause = "this node cannot be reached from events-0, events-2, and this node cannot reach events-0, events-2";
     check_first(&proxied, &format!("NodeCutOff events-1: network: {cause}"));
     assert_eq!(findings(&proxied, 1).len(), 1);
 }
@@ -249,10 +255,10 @@ fn node_with_another_ca_is_no_fault_of_the_network() {
     add_consequence(&proxied);
     fail_links(&proxied, &[(0, 1), (2, 1), (1, 0), (1, 2)], Reason::IssuerNotTrusted, None);
 
-    let cause = "it has another CA than events-0, events-2; each node asks its source for the present one, so check \
-                 that all get the same";
+    let cause = "this node has a different CA from events-0, events-2; each node fetches the current CA from its \
+                 source, so check that all nodes get the same CA";
     let first = check_first(&proxied, &format!("IssuerNotTrusted events-1: CA: {cause}"));
-    assert!(first["evidence"][0].as_str().unwrap().contains("certificate node is of the CA "), "{first:#}");
+    assert!(first["evidence"][0].as_str().unwrap().contains("certificate node was issued by the CA "), "{first:#}");
 }
 
 #[test]
@@ -261,7 +267,7 @@ fn of_two_ends_the_one_that_is_not_ready_is_named() {
         let proxied = three_nodes();
         fail_links(&proxied, &[(0, 2), (2, 0)], Reason::PeerUnreachable, None);
         make_unready(&proxied, pod);
-        let cause = format!("it cannot be reached from {other}, and it cannot reach {other}");
+        let cause = format!("this node cannot be reached from {other}, and this node cannot reach {other}");
         check_first(&proxied, &format!("NodeCutOff {pod}: network: {cause}"));
     }
 }
@@ -273,7 +279,8 @@ fn machine_is_suspected_before_kubernetes_notices() {
     fail_links(&proxied, &[(0, 1), (2, 1)], Reason::PeerUnreachable, None);
     proxied.agents.lock().unwrap().remove("events-1");
     proxied.objects.set_refusal(&format!("{POD}/portforward"), 500, "error dialing backend");
-    let first = check_first(&proxied, "NodeCutOff events-1: network: it cannot be reached from events-0, events-2");
+    let first =
+        check_first(&proxied, "NodeCutOff events-1: network: this node cannot be reached from events-0, events-2");
     assert_eq!(first["evidence"][0], "its agent does not respond either; machine worker-1 may be down");
 }
 
@@ -295,7 +302,7 @@ fn node_is_not_called_frozen_by_one_peer_that_is_cut_off() {
     let proxied = three_nodes();
     edit_status(&proxied, "events-0", |snapshot| snapshot.peers.clear());
     fail_links(&proxied, &[(1, 0), (1, 2)], Reason::PeerNotResponding, None);
-    check_first(&proxied, "NodeCutOff events-1: network: it cannot reach events-0, events-2");
+    check_first(&proxied, "NodeCutOff events-1: network: this node cannot reach events-0, events-2");
     assert_eq!(findings(&proxied, 1).len(), 1);
 }
 
@@ -317,7 +324,7 @@ fn busy_broker_is_slow_and_does_not_hang() {
 
     let first = findings(&proxied, 0).remove(0);
     assert_eq!(first["subject"], "events-2: Kafka");
-    assert_eq!(first["cause"], "it is slow: a response takes 1.6 s, and up to 2.7 s; check its load, CPU and disks");
+    assert_eq!(first["cause"], "Kafka is slow: a response takes 1.6 s, and up to 2.7 s; check its load, CPU and disks");
 }
 
 #[test]
@@ -341,11 +348,12 @@ fn only_a_recent_lack_of_memory_is_more_than_a_note() {
         let (code, printed, _) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
         assert_eq!(code, want_code, "{printed}");
         assert_eq!(printed.contains("events-2: Kafka  KafkaOutOfMemory"), want_code == 1, "{printed}");
-        let notes = printed.lines().filter_map(|line| Some(line.split_once("events-2: Kafka has logged ")?.1));
+        let notes =
+            printed.lines().filter_map(|line| Some(line.split_once("events-2: Kafka has logged this error ")?.1));
         let want = [
-            &format!("1 time, last {minutes}m ago: {exception}"),
-            "2 times, last 3h ago: No leader for users-12 (a.B)",
-            "1 time, last 6h ago: Login with password=<redacted>",
+            &format!("1 time, most recently {minutes}m ago: {exception}"),
+            "2 times, most recently 3h ago: No leader for users-12 (a.B)",
+            "1 time, most recently 6h ago: Login with password=<redacted>",
         ];
         let lines = if want_code == 0 { 1 } else { 3 };
         assert_eq!(Vec::from_iter(notes), want[..lines]);
@@ -359,7 +367,7 @@ fn exception_without_a_message_follows_that_of_its_entry() {
     let exception = "java.nio.BufferUnderflowException";
     set_kafka_log(&proxied, "events-2", &format!("[2026-01-01 10:00:00,000] ERROR {message}\n{exception}"));
     let printed = run_plugin(&proxied, PROXY_SCRIPT, "doctor").1;
-    assert!(printed.contains(&format!("Kafka has logged 1 time: {message}: {exception}")), "{printed}");
+    assert!(printed.contains(&format!("Kafka has logged this error 1 time: {message}: {exception}")), "{printed}");
 }
 
 #[test]
@@ -375,11 +383,11 @@ fn unknown_fault_names_the_node_that_differs() {
     proxied.objects.edit("/api/v1/nodes/worker-1", |machine| {
         machine["status"]["conditions"] = json!([{"type": "MemoryPressure", "status": "True"}]);
     });
-    let want = "NodeDiffers events-1: node: no check has found the cause, but it differs from its peers: \
-                spec.containers[kafka].env[LOGIN].value has another value than in events-0, events-2";
+    let want = "NodeDiffers events-1: node: no check has found the cause, but this node differs from its peers: \
+                spec.containers[kafka].env[LOGIN].value differs from its value in events-0, events-2";
     let evidence = [
         "spec.containers[kafka].image is kafka:nightly; in events-0, events-2 it is kafka:4.4.0",
-        "a dynamic config of max.connections is set; in events-0, events-2 it is unset",
+        "a dynamic config for max.connections is set; in events-0, events-2 it is unset",
         "the machine's condition MemoryPressure is True; in events-0, events-2 it is unset",
         "PodNotReady: it is running but not ready",
     ];
@@ -393,7 +401,7 @@ fn symptom_of_the_cluster_names_the_node_that_differs() {
     set_kafka_log(&proxied, "events-1", "[2026-01-01 10:00:00,000] ERROR A peer is slow (a.B)");
     check_first(&proxied, "PartitionsUnderMinIsr events-0: condition: 6 partitions");
     edit_pod(&proxied, "events-2", |pod| pod["spec"]["containers"][0]["resources"] = json!({"limits": {"cpu": "10m"}}));
-    let want = "NodeDiffers events-2: node: no check has found the cause, but it differs from its peers: \
+    let want = "NodeDiffers events-2: node: no check has found the cause, but this node differs from its peers: \
                 spec.containers[kafka].resources.limits.cpu is 10m; in events-0, events-1 it is unset";
     check_first(&proxied, want);
 }
@@ -425,7 +433,7 @@ fn template_that_cuts_a_node_off_is_named_as_a_change() {
     change_template(&proxied, "RollingUpdate", &["events-2"]);
     make_unready(&proxied, "events-2");
     fail_links(&proxied, &[(2, 0), (2, 1)], Reason::PeerUnreachable, Some("192.0.2.1"));
-    let cause = "the node is down after a change of the pod template; do not restart the other nodes";
+    let cause = "the node is down after a change to the pod template; do not restart the other nodes";
     let first = check_first(&proxied, &format!("NodeDownAfterChange events-2: node: {cause}"));
     assert!(first["evidence"].to_string().contains("NodeAddressMismatch: in this pod"), "{first:#}");
 }

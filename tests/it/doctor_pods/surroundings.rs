@@ -19,12 +19,12 @@ const RESTART: &str = "kubectl kraftlet restart --namespace prod --cluster event
 fn pod_that_only_kubernetes_holds_as_not_ready_has_a_cure() {
     let rollout = "kubectl rollout restart statefulset events --namespace prod";
     for (strategy, policy, reason, is_kafka_ready, text, next) in [
-        ("RollingUpdate", "Parallel", "", true, "Kubernetes holds the pod as not ready", rollout),
-        ("RollingUpdate", "Parallel", "", true, "delete one such pod at a time", rollout),
-        ("OnDelete", "Parallel", "", true, "delete one such pod at a time", STATUS),
-        ("RollingUpdate", "OrderedReady", "", true, "delete one such pod at a time", STATUS),
-        ("RollingUpdate", "Parallel", "ReadinessGatesNotReady", true, "its agent is ready", DESCRIBE),
-        ("RollingUpdate", "Parallel", "ContainersNotReady", false, "its agent is ready", DESCRIBE),
+        ("RollingUpdate", "Parallel", "", true, "Kubernetes still reports the pod as not ready", rollout),
+        ("RollingUpdate", "Parallel", "", true, "delete the affected pods one at a time", rollout),
+        ("OnDelete", "Parallel", "", true, "delete the affected pods one at a time", STATUS),
+        ("RollingUpdate", "OrderedReady", "", true, "delete the affected pods one at a time", STATUS),
+        ("RollingUpdate", "Parallel", "ReadinessGatesNotReady", true, "the agent is ready", DESCRIBE),
+        ("RollingUpdate", "Parallel", "ContainersNotReady", false, "the agent is ready", DESCRIBE),
     ] {
         let proxied = cluster();
         let spec = json!({
@@ -60,7 +60,7 @@ fn heap_must_fit_the_present_limit() {
     let share = "-XX:MaxRAMPercentage=50";
     // Kafka has started 10 minutes ago, and the template has 1 GiB.
     for (options, limit, resized_minutes_ago, want) in [
-        (share, "560Mi", Some(5), Some(("to 512 MiB, but its memory limit is 560 MiB", RESTART))),
+        (share, "560Mi", Some(5), Some(("to 512 MiB, but the container's memory limit is 560 MiB", RESTART))),
         (share, "700Mi", Some(5), None),
         (share, "560Mi", Some(15), None),
         (share, "560Mi", None, None),
@@ -87,7 +87,7 @@ fn heap_must_fit_the_present_limit() {
 
         // A newer template says nothing about the start of this pod.
         if options == share && want.is_some() {
-            check_first(&proxied, 0, "HeapExceedsLimit", "if Kafka has started with", RESTART);
+            check_first(&proxied, 0, "HeapExceedsLimit", "if Kafka was started with", RESTART);
             change_template(&proxied, "OnDelete", &[]);
             assert!(findings(&proxied, 0).iter().all(|finding| finding["reason"] != "HeapExceedsLimit"));
         }
