@@ -126,7 +126,7 @@ fn status_reports_missing_pods() {
     assert!(printed.starts_with("events-0: healthy, node 0,") && printed.contains("events-1: healthy"), "{printed}");
 
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
-    let why = "StatefulSet events has 2 pods; want 3";
+    let why = "StatefulSet events has 2 pods, expected 3";
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status");
     assert_eq!((code, failed), (1, format!("error: {why} [PodsMissing]\n")));
     assert!(printed.contains(&format!("\npods are missing: {why}\n")), "{printed}");
@@ -221,14 +221,14 @@ fn status_of_all_namespaces_has_a_row_for_each_cluster() {
     let (code, json, failed) = run_plugin(&proxied, PROXY_SCRIPT, "status -A -o json");
     let prod = &serde_json::from_str::<Json>(&json).unwrap()["clusters"][1];
     assert_eq!((code, &prod["verdict"], &prod["namespace"]), (1, &json!("notHealthy"), &json!("prod")));
-    assert_eq!(prod["status"]["missing"], json!(["StatefulSet events has 2 pods; want 3"]));
+    assert_eq!(prod["status"]["missing"], json!(["StatefulSet events has 2 pods, expected 3"]));
     assert!(failed.ends_with("doctor --namespace prod --cluster events\n"), "{failed}");
     assert_eq!(run_plugin(&proxied, PROXY_SCRIPT, "status -A --cluster logs").0, 2);
 }
 
 #[test]
 fn unknown_cluster_is_wrong_usage_only_if_it_was_named() {
-    let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; select another one with -n. \
+    let none = "error: namespace prod has no pod with the label kraftlet.dev/cluster; select another namespace with -n. \
                 kubectl kraftlet status -A lists all clusters \
                 [ClusterNotFound]\n";
     let other = "error: namespace prod has no cluster x; it has events [ClusterNotFound]\n";
@@ -330,7 +330,7 @@ fn pods_are_selected_as_in_kubectl() {
         ("restart --dry-run sts/events events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
         ("restart --dry-run sts/logs", 64, "error: cluster events has no statefulset/logs; it has the pods events-0, "),
         ("restart --dry-run events-0 -l role=broker", 64, "error: the argument '[POD]...' cannot be used with"),
-        ("restart --dry-run --selector=", 64, "error: invalid value '' for '--selector <LABELS>': want labels"),
+        ("restart --dry-run --selector=", 64, "error: invalid value '' for '--selector <LABELS>': expected labels"),
         ("restart --dry-run events-0", 0, "events-0: can stop now\n"),
         ("restart --dry-run events-0 events-1", 0, "events-1: can stop now\nevents-0: can stop now\n"),
         ("renew events-7", 64, "error: cluster events has no pod/events-7"),
@@ -345,7 +345,7 @@ fn pods_are_selected_as_in_kubectl() {
 #[test]
 fn only_pending_waits_for_changed_settings() {
     let proxied = cluster();
-    for (age_s, code, want) in [(0, 1, "need up to two minutes to reach events-0"), (600, 0, "no pod needs a restart")]
+    for (age_s, code, want) in [(0, 1, "take up to two minutes to reach events-0"), (600, 0, "no pod needs a restart")]
     {
         let time = jiff::Timestamp::try_from(SystemTime::now() - Duration::from_secs(age_s)).unwrap().to_string();
         proxied.objects.put(CONFIG_MAP, json!({"metadata": {"managedFields": [{"time": time}]}}));
@@ -428,7 +428,7 @@ fn scale_removes_only_drained_pods() {
 fn scale_ends_when_a_tool_undoes_it() {
     let scale = format!("{STATEFUL_SET}/scale");
     for (replicas, path, want) in
-        [(1, CONFIG_MAP, "ConfigMap events has more replicas again"), (3, &scale, "its replicas are 2, not 3")]
+        [(1, CONFIG_MAP, "ConfigMap events has more replicas again"), (3, &scale, "it has 2 replicas, expected 3")]
     {
         let (proxied, _) = cluster_to_scale(false);
         let in_git = proxied.objects.get(path).unwrap();
@@ -590,7 +590,7 @@ fn doctor_reports_missing_pods_and_unchecked_objects() {
     proxied.objects.put(STATEFUL_SET, json!({"spec": {"replicas": 3}}));
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "doctor");
     assert_eq!(code, 1, "{printed}{failed}");
-    assert!(printed.contains("StatefulSet events has 2 pods; want 3"), "{printed}");
+    assert!(printed.contains("StatefulSet events has 2 pods, expected 3"), "{printed}");
     for (code, want) in [
         (403, "whether pods are missing: no permission to get StatefulSets"),
         (500, "whether pods are missing: the API server rejected the request: etcd is away"),
@@ -614,7 +614,7 @@ fn signer_policy_is_read_from_the_published_config_map() {
     let want = "The signer issues to the pods of cluster events:\n\
                 lifetime     at most 90d\n\
                 subjects     any\n\
-                names        those of the pod and of its Service, and the pod's addresses; at most 64\n\
+                names        the names of the pod and of its Service, and the pod's addresses; at most 64\n\
                 other names  kafka.example.com\n\
                 usages       TLS server and TLS client\n";
     assert_eq!(printed, want);
@@ -629,7 +629,7 @@ fn explain_renders_the_properties_of_a_pod() {
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "explain events-1");
     assert_eq!((code, failed.as_str()), (0, ""), "{printed}");
     assert!(
-        printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these lines."),
+        printed.starts_with("events-1: node 1, ") && printed.contains("Kafka was started with these properties."),
         "{printed}"
     );
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": "kind: KafkaCluster\n"}}));
@@ -661,7 +661,7 @@ fn client_gets_a_certificate_and_its_configuration() {
     proxied.objects.put(CONFIG_MAP, json!({"data": {"cluster.yaml": SETTINGS}}));
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "client shop");
     assert_eq!((code, printed.as_str()), (2, ""));
-    assert!(failed.starts_with("error: the signer has published no CA of cluster events; want "), "{failed}");
+    assert!(failed.starts_with("error: the signer has published no CA for cluster events; use "), "{failed}");
 
     let (key, hour) = (generate_key(KeyAlgorithm::default()).unwrap(), Duration::from_secs(3600));
     let ca = CertificateAuthority::self_signed("CA", key, random_serial().unwrap(), hour, SystemTime::now()).unwrap();
@@ -747,8 +747,8 @@ fn client_key_is_not_printed_on_a_terminal() {
     let terminal = std::fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
     let mut command = plugin_command(&socket, folder.path(), PROXY_SCRIPT, "client shop --lifetime 30d");
     let output = command.stdout(terminal).output().unwrap();
-    let want = "error: the manifest has a private key, and standard output is a terminal; want a pipe or a file \
-                [OutputIsTerminal]\n\
+    let want = "error: the manifest contains a private key, and standard output is a terminal; redirect the output to \
+                a pipe or a file [OutputIsTerminal]\n\
                 try: kubectl kraftlet --namespace prod client shop --lifetime 30d | \
                 kubectl apply --server-side --namespace prod -f -\n";
     assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stderr).as_ref()), (Some(64), want));
@@ -785,7 +785,7 @@ fn features_are_finalized_only_after_a_confirmation() {
     for line in ["upgrade --finalize", "upgrade --dynamic-quorum"] {
         let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
         assert_eq!((code, printed.as_str()), (2, ""));
-        assert!(failed.ends_with("want the answer yes, or --yes [UpgradeNotConfirmed]\n"), "{failed}");
+        assert!(failed.ends_with("to continue, answer yes or pass --yes [UpgradeNotConfirmed]\n"), "{failed}");
     }
 }
 
@@ -828,6 +828,6 @@ fn ctrl_c_is_reported_although_it_also_ends_kubectl() {
     let proxied = FakeCluster { silence_marker: Some("asked".into()), ..cluster() };
     for (line, want) in [("status", 2), ("restart", 1)] {
         let (code, _, failed) = run_plugin(&proxied, &script, line);
-        assert_eq!((code, failed.as_str()), (want, "error: ended by SIGINT [CommandInterrupted]\n"));
+        assert_eq!((code, failed.as_str()), (want, "error: interrupted by SIGINT [CommandInterrupted]\n"));
     }
 }

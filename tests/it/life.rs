@@ -83,7 +83,7 @@ fn stopped_cluster_differs_from_one_that_lacks_its_pods() {
     check(&proxied, "start events --timeout 1s", 1, "0 of 5 are ready");
     let event = json!({"reason": "FailedCreate", "message": "minimum cpu usage is 50m"});
     proxied.objects.put("/api/v1/namespaces/prod/events/one", event);
-    check(&proxied, "status", 1, "StatefulSet events has 0 pods; want 5");
+    check(&proxied, "status", 1, "StatefulSet events has 0 pods, expected 5");
     check(&proxied, "status -A", 1, "PodsMissing");
     check(&proxied, "doctor", 1, "minimum cpu usage is 50m");
 }
@@ -315,7 +315,7 @@ fn doctor_lists_an_override_and_a_claim_that_did_not_grow() {
     let proxied = installed();
     let are_listed = || {
         let printed = run_plugin(&proxied, PROXY_SCRIPT, "doctor").1;
-        ["kraftlet.dev/accept-`", "it requests 20Gi, and has only 10Gi"].map(|text| printed.contains(text))
+        ["kraftlet.dev/accept-`", "the PVC requests 20Gi, but has only 10Gi"].map(|text| printed.contains(text))
     };
     assert_eq!(are_listed(), [false, false]);
 
@@ -343,14 +343,14 @@ fn one_stopped_pool_is_a_fault() {
 fn enlarge_reports_only_the_sizes_that_claims_have() {
     let proxied = installed();
     let line = "enlarge events --size 20Gi --timeout 1s";
-    check(&proxied, line, 1, "claim data-events-0 has 10Gi, and its driver has not enlarged the volume yet");
+    check(&proxied, line, 1, "PVC data-events-0 has 10Gi, and its driver has not expanded the volume yet");
     let pending = json!({"capacity": {"storage": "10Gi"}, "conditions": [{"type": "FileSystemResizePending"}]});
     set_claim_status(&proxied, &pending);
     check(&proxied, line, 1, "`kubectl kraftlet restart --namespace prod --cluster events events-0`");
     check(&proxied, "stop events --confirm", 0, "");
     check(&proxied, line, 0, "has 10Gi; its file system grows when events-1 starts");
     set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
-    check(&proxied, line, 0, "claim data-events-1 has 20Gi");
+    check(&proxied, line, 0, "PVC data-events-1 has 20Gi");
     let mut deletions = proxied.deletions.lock().unwrap().clone();
     deletions.retain(|(path, _)| path == STATEFUL_SET);
     assert_eq!(Vec::from_iter(deletions.iter().map(|(_, options)| &options["propagationPolicy"])), ["Orphan"]);
@@ -395,20 +395,23 @@ fn enlarge_stops_at_an_infeasible_size() {
     // The first run learns it while it waits, and the second one at its beginning.
     for _ in 0..2 {
         let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "enlarge events --size 200Gi");
-        assert!(code == 2 && failed.contains("cannot get 200Gi: the text of ControllerResizeError"), "{failed}");
+        assert!(
+            code == 2 && failed.contains("cannot be expanded to 200Gi: the text of ControllerResizeError"),
+            "{failed}"
+        );
         assert!(failed.contains("with a smaller size") && !failed.contains("Set the size"), "{failed}");
-        assert!(failed.contains("or with the former one"), "{failed}");
+        assert!(failed.contains("or with the previous size"), "{failed}");
     }
 
     // The fake API server gives a new object no generation.
     let set_generation = || proxied.objects.edit(STATEFUL_SET, |set| set["metadata"]["generation"] = json!(1));
     set_generation();
-    check(&proxied, "enlarge events --size 10Gi", 0, "StatefulSet events gives 10Gi to new pods");
+    check(&proxied, "enlarge events --size 10Gi", 0, "StatefulSet events requests 10Gi for new pods");
     set_generation();
     // The resizer has not noticed the smaller size yet.
-    check(&proxied, "enlarge events --size 20Gi --timeout 1s", 1, "StatefulSet events gives 20Gi to new pods");
+    check(&proxied, "enlarge events --size 20Gi --timeout 1s", 1, "StatefulSet events requests 20Gi for new pods");
     set_claim_status(&proxied, &json!({"capacity": {"storage": "20Gi"}}));
-    check(&proxied, "enlarge events --size 20Gi", 0, "claim data-events-1 has 20Gi");
+    check(&proxied, "enlarge events --size 20Gi", 0, "PVC data-events-1 has 20Gi");
 }
 
 #[test]
@@ -435,7 +438,7 @@ fn enlarge_reads_a_size_in_thousandths() {
     set_claim_status(&proxied, &json!({"capacity": {"storage": "1229Gi"}}));
 
     check(&proxied, "enlarge events --size 200Gi", 64, "cannot shrink to 200Gi");
-    check(&proxied, "enlarge events --size 1.2Ti", 0, "gives 1.2Ti");
+    check(&proxied, "enlarge events --size 1.2Ti", 0, "requests 1.2Ti for new pods");
     assert!(proxied.deletions.lock().unwrap().is_empty());
 }
 
@@ -450,7 +453,7 @@ fn interrupted_enlargement_brings_the_stateful_set_back() {
         if was_deleted {
             proxied.objects.remove(STATEFUL_SET);
         }
-        check(&proxied, "enlarge events --size 20Gi", 0, "StatefulSet events gives 20Gi to new pods");
+        check(&proxied, "enlarge events --size 20Gi", 0, "StatefulSet events requests 20Gi for new pods");
         let found = proxied.objects.get(STATEFUL_SET).unwrap();
         for part in ["/spec", "/metadata/labels", "/metadata/annotations", "/metadata/managedFields"] {
             assert_eq!(found.pointer(part), stateful_set("events", "20Gi").pointer(part));
@@ -464,15 +467,20 @@ fn refused_enlargement_keeps_the_stateful_sets() {
     let proxied = installed();
     proxied.objects.put(&format!("{STATEFUL_SET}-controller"), stateful_set("events-controller", "1Gi"));
     proxied.objects.set_refusal(&format!("{CLAIMS}/data-events-0"), 403, "the class does not support resize");
-    check(&proxied, "enlarge events --size 20", 64, "want a size such as 200Gi");
+    check(&proxied, "enlarge events --size 20", 64, "expected a size such as 200Gi");
     check(&proxied, "enlarge events --size 5Gi", 64, "cannot shrink to 5Gi");
-    check(&proxied, "enlarge events --size 20Gi", 64, "(events 10Gi, events-controller 1Gi); want --pool");
-    check(&proxied, "enlarge events --size 20Gi --pool broker", 64, "want one of events, events-controller");
+    check(
+        &proxied,
+        "enlarge events --size 20Gi",
+        64,
+        "(events 10Gi, events-controller 1Gi): select each pool to expand with --pool",
+    );
+    check(&proxied, "enlarge events --size 20Gi --pool broker", 64, "expected one of events, events-controller");
     check(&proxied, "enlarge events --size 20Gi --claim logs", 64, "has the volumeClaimTemplates data");
     check(&proxied, "enlarge events --size 20Gi --pool events", 2, "the class does not support resize");
     check(&proxied, "enlarge orders --size 20Gi", 64, "ClusterNotFound");
     assert!(proxied.deletions.lock().unwrap().is_empty());
-    check(&proxied, "enlarge events --size 2Gi --pool controller", 0, "StatefulSet events-controller gives 2Gi");
+    check(&proxied, "enlarge events --size 2Gi --pool controller", 0, "StatefulSet events-controller requests 2Gi");
 }
 
 #[test]
@@ -491,7 +499,7 @@ fn remove_refuses_until_nothing_uses_the_disks() {
     let pod = format!("{PODS}/copy");
     let volumes = json!([{"persistentVolumeClaim": {"claimName": "data-events-1"}}]);
     proxied.objects.put(&pod, json!({"metadata": {"name": "copy"}, "spec": {"volumes": volumes}}));
-    check(&proxied, line, 2, "pod copy uses the claim data-events-1");
+    check(&proxied, line, 2, "pod copy uses the PVC data-events-1");
     proxied.objects.remove(&pod);
     proxied.objects.set_refusal(CAS, 403, "no permission");
     check(&proxied, "remove events --ca-namespace kraftlet-ca --confirm", 2, "no permission");
@@ -551,11 +559,11 @@ fn remove_deletes_nothing_of_another_cluster() {
     proxied.objects.put(STATE, json!({"data": {"events.identity.json": "", "events.eu.identity.json": ""}}));
     proxied.objects.put(TRUST, json!({"data": {"events.crt": "", "events.roots.pem": "", "events.eu.crt": ""}}));
     let before = proxied.objects.objects_below("/api");
-    check(&proxied, "remove events", 0, "not those of events: data-events-db-0, data-events-eu-0");
+    check(&proxied, "remove events", 0, "do not match cluster events: data-events-db-0, data-events-eu-0");
     check(&proxied, "remove events.identity --confirm", 0, "Found nothing");
     assert_eq!(proxied.objects.objects_below("/api"), before);
 
-    check(&proxied, "remove events --confirm", 0, "Cluster events is removed, except for the claims that are kept");
+    check(&proxied, "remove events --confirm", 0, "Cluster events is removed, except for the PVCs that are kept");
     assert_eq!(names(&proxied, CLAIMS), ["data-events-db-0", "data-events-eu-0"]);
     assert_eq!(names(&proxied, SECRETS), ["events-node-tls"]);
     assert_eq!(names(&proxied, CAS), ["former-ca-1", "former-ca-2", "prod.events.eu", "test.events"]);

@@ -71,7 +71,7 @@ fn check(manifest: &str, want: &[&str]) {
 fn service_that_gives_no_names_is_reported() {
     let check = |old: &str, new: &str, want: &[&str]| check_inject(&changed(&[(old, new)]), want);
     check("clusterIP: None, ", "", &["Service events is not headless"]);
-    check("publishNotReadyAddresses: true, ", "", &["want publishNotReadyAddresses: true"]);
+    check("publishNotReadyAddresses: true, ", "", &["set publishNotReadyAddresses: true"]);
     check("publishNotReadyAddresses: true", "publishNotReadyAddresses: yes", &[]);
     check("selector: {app: events}", "selector: {app: kafka}", &["selects the label app: \"kafka\", which"]);
     check("selector: {app: events}", "selector: {kraftlet.dev/cluster: events}", &[]);
@@ -86,9 +86,9 @@ fn service_that_gives_no_names_is_reported() {
 
 #[test]
 fn pod_without_the_dns_of_kubernetes_is_reported() {
-    let orders = "can order a stop";
+    let orders = "can request a stop";
     check(&with(&[(POD_SPEC, "      dnsPolicy: Default")]), &["the dnsPolicy Default"]);
-    check(&with(&[(POD_SPEC, "      hostNetwork: true")]), &[orders, "want dnsPolicy: ClusterFirstWithHostNet"]);
+    check(&with(&[(POD_SPEC, "      hostNetwork: true")]), &[orders, "set dnsPolicy: ClusterFirstWithHostNet"]);
     check(&with(&[(POD_SPEC, "      hostNetwork: true\n      dnsPolicy: ClusterFirstWithHostNet")]), &[orders]);
     check(&with(&[(POD_SPEC, "      dnsPolicy: Default"), (SETTINGS, "    host: '{pod}.example.com'")]), &[]);
     let elsewhere = of_webhook(&with(&[(SETTINGS, "    namespace: other")]), "StatefulSet");
@@ -107,10 +107,10 @@ fn volume_that_cannot_hold_the_logs_is_reported() {
     check(&with_volume("hostPath: {path: /mnt/kafka}"), &["is a hostPath"]);
     check(&with_volume("configMap: {name: a}"), &["is a read-only configMap volume"]);
     check(&with_volume("persistentVolumeClaim: {claimName: a, readOnly: true}"), &["is a read-only persistent"]);
-    check_inject(&with_volume("persistentVolumeClaim: "), &["an emptyDir: they are deleted with the pod"]);
+    check_inject(&with_volume("persistentVolumeClaim: "), &["an emptyDir, so they are deleted with the pod"]);
     check(&with_volume("hostPath: {path: /mnt/kafka}").replace(NO_CLAIM.1, NO_CLAIM.0), &[]);
     let hidden = with_volume("persistentVolumeClaim: {claimName: restored}").replace(NO_CLAIM.1, NO_CLAIM.0);
-    check(&hidden, &["names a claim that is not used"]);
+    check(&hidden, &["names a PVC that is not used"]);
 }
 
 /// The settings have `scramUsersFolder`, and Kafka's container has this mount of the volume `users`.
@@ -189,7 +189,7 @@ fn only_a_new_sub_path_of_the_users_folder_is_refused() {
 #[test]
 fn claim_is_shared_unless_each_pod_has_a_folder() {
     let shared = with_volume("persistentVolumeClaim: {claimName: shared}");
-    check(&shared, &["is one persistentVolumeClaim that is shared by all pods"]);
+    check(&shared, &["is a single persistentVolumeClaim that is shared by all pods"]);
     check(&shared.replace("replicas: 3", "replicas: 1"), &[]);
     let own_folder = format!("    storage: {{logDirs: ['/var/lib/kafka/data/{{pod}}']}}\n{SETTINGS}");
     check(&shared.replace(SETTINGS, &own_folder), &[]);
@@ -255,7 +255,7 @@ fn annotation_without_effect_is_reported() {
 #[test]
 fn annotation_that_is_no_string_is_refused() {
     for value in ["true", "yes"] {
-        let want = "StatefulSet events: annotation kraftlet.dev/inject: true is not a string; want the value in quotes";
+        let want = "StatefulSet events: annotation kraftlet.dev/inject: true is not a string; put the value in quotes";
         assert_eq!(of_inject(&changed(&[("\"true\"", value)])), Err((Reason::AnnotationInvalid, want.to_owned())));
     }
 }
@@ -288,7 +288,9 @@ fn own_probes_and_hooks_are_named_as_failing() {
         let manifest = with(&[(CONTAINER, &format!("        {probe}: {{exec: {{command: [kafka-topics.sh]}}}}"))]);
         check(
             &manifest,
-            &[&format!("its own {probe}; a tool without TLS, or a port without a listener, never passes")],
+            &[&format!(
+                "its own {probe}, which never passes if it uses a tool without TLS or a port without a listener"
+            )],
         );
     }
     let hook = with(&[(CONTAINER, "        lifecycle: {postStart: {exec: {command: [kafka-topics.sh]}}}")]);
@@ -424,7 +426,7 @@ fn template_that_inject_does_not_know_is_reported() {
             format!("{{workers: [{{podAnnotations: {{{annotation}}}}}]}}"),
         ] {
             let manifest = format!("{{apiVersion: example.com/v1, kind: Job2, metadata: {{name: x}}, spec: {spec}}}");
-            check_inject(&manifest, &["inject does not know this kind of template"]);
+            check_inject(&manifest, &["inject does not support this kind of template"]);
         }
     }
 }

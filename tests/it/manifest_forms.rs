@@ -50,7 +50,7 @@ fn latin_1_is_refused_and_not_damaged() {
     for command in [&INJECT[..], &["uninject"]] {
         let (code, output, notes) = run(command, [MANIFEST.as_bytes(), config_map].concat());
         assert_eq!((code, output.as_str()), (64, ""));
-        assert!(notes.contains("an invalid byte at line") && notes.contains("saved as UTF-8"), "{notes}");
+        assert!(notes.contains("an invalid byte at line") && notes.contains("save the file as UTF-8"), "{notes}");
     }
 }
 

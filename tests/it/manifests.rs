@@ -214,7 +214,7 @@ fn explain_takes_the_settings_from_manifests() {
     let misspelt = explain(config_map.replace("pools:", "pols:"));
     assert!(misspelt.contains("-:13:5: unknown key `pols`"), "{misspelt}");
     let both = explain(format!("{config_map}---\n{config_map}"));
-    assert!(both.contains("has 2 ConfigMaps with settings; want one"), "{both}");
+    assert!(both.contains("has 2 ConfigMaps with settings, expected exactly one"), "{both}");
 }
 
 /// A row of the table in docs/reference/permissions.md for each right that the manifests give.

@@ -49,7 +49,7 @@ async fn principal_that_the_pods_do_not_get_is_a_warning() {
     ] {
         let entry = format!("namespace: shop, serviceAccount: web, produce: [orders], {keys}");
         let found = warnings(&format!("clients: {{allow: [{{{entry}}}]}}")).await;
-        assert_eq!(found.contains("want commonName in place of principal"), want, "{keys}: {found}");
+        assert_eq!(found.contains("use commonName instead of principal"), want, "{keys}: {found}");
     }
 }
 

@@ -6,7 +6,8 @@ use kraftlet::kafka::{MetadataVersion, encode_first_snapshot, feature_levels};
 
 use crate::support::local_cluster::{LocalCluster, POD_VARIABLE, assert_exit, text};
 
-const WARNING: &str = "is newer than kraftlet knows";
+const WARNING: &str = "is newer than the releases that kraftlet recognizes";
+const IMAGE_WARNING: &str = "is newer than the releases known to kraftlet";
 
 const ATTACHED: &str = r#"apiVersion: apps/v1
 kind: StatefulSet
@@ -81,14 +82,14 @@ fn flag_image_and_annotation_are_accepted_with_a_warning() {
     let cluster = LocalCluster::new(&[]);
     let new_cluster =
         |release| cluster.run(&["new-cluster", "--source", "secret", "--kafka-version", release, "-o", "all"], &[]);
-    let inject = |manifests: String| {
+    let inject = |manifests: String, warning: &str| {
         fs::write(cluster.path("all.yaml"), manifests).unwrap();
         let output = cluster.run(&["inject", "-f", "all.yaml"], &[]);
-        assert_exit(&output, 0, &[WARNING]);
+        assert_exit(&output, 0, &[warning]);
         text(&output.stdout)
     };
     assert_exit(&new_cluster("4.5.0"), 0, &[WARNING]);
     let newer_image = text(&new_cluster("4.4.0").stdout).replace("kafka:4.4.0", "kafka:4.5.0");
-    assert!(inject(newer_image).contains("KRAFTLET_IMAGE_RELEASE"));
-    inject(ATTACHED.to_owned());
+    assert!(inject(newer_image, IMAGE_WARNING).contains("KRAFTLET_IMAGE_RELEASE"));
+    inject(ATTACHED.to_owned(), WARNING);
 }

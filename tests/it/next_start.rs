@@ -195,7 +195,7 @@ fn expired_ca_is_named_as_expired() {
     }
     // Kafka ignores the dates of a trust anchor, so the pod may start.
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
-    check_first(&cluster, "CaExpired", " has expired at ", "kraftlet status");
+    check_first(&cluster, "CaExpired", " expired at ", "kraftlet status");
 }
 
 #[test]

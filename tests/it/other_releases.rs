@@ -35,7 +35,7 @@ fn renew_at_percent_is_the_elapsed_part() {
     assert_eq!(parse_certificates("{node: {renewAtPercent: 66}}"), parse_certificates("{node: {}}"));
     for (wrong, want) in [
         ("{node: {renewAtPercent: 91}}", "unknown key `renewAtPercent`"),
-        ("{node: {renewAtPercent: 80, renewBeforePercentage: 20}}", "are both set; want only `renewBeforePercentage`"),
+        ("{node: {renewAtPercent: 80, renewBeforePercentage: 20}}", "are both set: keep only `renewBeforePercentage`"),
         ("{node: {noSuchKey: 1}}", "names, renewBeforePercentage, source"),
     ] {
         let error = parse_certificates(wrong).unwrap_err();

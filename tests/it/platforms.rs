@@ -113,7 +113,7 @@ fn levels_reach_init_or_are_reported_as_without_effect() {
     let own_folder = ", {name: LOG_DIR, value: /logs}";
     let warning = warnings(&with(own_folder));
     assert!(warning.contains("KAFKA_LOG4J_ROOT_LOGLEVEL has no effect"), "{warning}");
-    let advice = warning.split_once("KAFKA_LOG4J_OPTS with ").unwrap().1.lines().next().unwrap();
+    let advice = warning.split_once("KAFKA_LOG4J_OPTS to include ").unwrap().1.lines().next().unwrap();
     let advised = with(&format!("{own_folder}, {{name: KAFKA_LOG4J_OPTS, value: '{advice}'}}"));
     for manifest in [with(""), result, advised] {
         assert!(!warnings(&manifest).contains("KAFKA_LOG4J"), "{manifest}");
@@ -296,8 +296,8 @@ fn disk_that_the_image_hides_is_reported() {
 
 #[test]
 fn ids_of_the_image_are_written_with_a_warning() {
-    let want = "so the image's id 1000 is written; if the platform assigns the ids, as OpenShift does, set \
-                kraftlet.dev/user: assigned";
+    let want = "so the image's user id 1000 is written into the pod spec; if the platform assigns the ids, as \
+                OpenShift does, set kraftlet.dev/user: assigned";
     for name in ["openshift-no-user", "openshift-assigns-the-user"] {
         assert!(warnings(&fixture(name)).contains(want), "{name}");
     }
@@ -328,13 +328,13 @@ fn assigned_user_gets_no_ids() {
 
     let with_ids = injected(&fixture("openshift-no-user"));
     let (again, warnings) = run(&["inject"], &with_annotation(&with_ids, "kraftlet.dev/user: assigned"));
-    assert!(warnings.contains("want no fsGroup"), "{warnings}");
+    assert!(warnings.contains("remove fsGroup"), "{warnings}");
     assert!(!again.contains("runAsUser") && !again.contains("runAsGroup"), "{again}");
 
     let cluster = LocalCluster::new(&[]);
     fs::write(cluster.path("in.yaml"), manifest.replace("user: assigned", "user: '7'")).unwrap();
     let output = cluster.run(&["inject", "-f", "in.yaml"], &[]);
-    assert_exit(&output, 64, &["annotation kraftlet.dev/user: \"7\"; want \"assigned\""]);
+    assert_exit(&output, 64, &["annotation kraftlet.dev/user is \"7\", expected \"assigned\""]);
     assert_eq!(text(&output.stdout), "");
 }
 
@@ -476,7 +476,8 @@ fn pod_without_an_owner_is_admitted_only_from_a_backup() {
 #[test]
 fn chart_names_the_variables_that_hide_those_of_env_from() {
     let values = fs::read_to_string("manifests/kafka/values.yaml").unwrap();
-    let comment = values.lines().take_while(|line| !line.starts_with("envFrom:")).last().unwrap();
+    let (before, _) = values.split_once("\nenvFrom:").unwrap();
+    let comment: String = before.lines().rev().take_while(|line| line.starts_with('#')).collect();
 
     for name in ["KAFKA_HEAP_OPTS", "CLASSPATH", "KAFKA_OPTS"] {
         assert!(comment.contains(name), "{name} is not in: {comment}");

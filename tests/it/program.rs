@@ -64,7 +64,7 @@ fn all_settings_errors_are_reported_with_their_lines() {
         &[
             &format!("{file}:6:1: unknown key `replicsa`"),
             "    6 | replicsa: 3\n      | ^",
-            &format!("{file}:7:9: `formed` is \"maybe\"; want true or false"),
+            &format!("{file}:7:9: `formed` is \"maybe\", expected true or false"),
             &format!("{file}:8:1: duplicate key `formed`"),
             "[SettingsInvalid]",
         ],
@@ -78,9 +78,9 @@ fn unreadable_settings_are_refused_with_one_message() {
     let file = cluster.path("cluster.yaml");
     for (bytes, want) in [
         (b"a: \xff".to_vec(), "the text has an invalid byte at line 1, column 4"),
-        (vec![b'#'; 5_000_000], "want at most 262144"),
+        (vec![b'#'; 5_000_000], "expected at most 262144"),
         (b"a: &a [1]\nb: [*a, *a]\n".to_vec(), "1:7: anchors and aliases are not supported; write the value out"),
-        (b"- 1\n".to_vec(), "the settings is a list; want a mapping"),
+        (b"- 1\n".to_vec(), "the settings is a list, expected a mapping"),
         (b"a: [\n".to_vec(), "not YAML"),
     ] {
         fs::write(&file, bytes).unwrap();
@@ -98,7 +98,7 @@ fn a_pod_that_is_not_in_the_settings_is_wrong_usage() {
     assert_exit(&cluster.init(&[]), 64, &["POD_NAME is not set, and there is no file /etc/podinfo/name"]);
     assert_exit(&cluster.init(&[("POD_NAME", "demo")]), 64, &["pod name \"demo\" has no ordinal"]);
     assert_exit(&cluster.init(&[("POD_NAME", "demo-4294967296")]), 64, &["ordinal is greater than 2147483647"]);
-    assert_exit(&cluster.init(&[("POD_NAME", "other-0")]), 64, &["the settings have pools for demo"]);
+    assert_exit(&cluster.init(&[("POD_NAME", "other-0")]), 64, &["the settings have pools only for demo"]);
     assert_exit(&cluster.init(&[("POD_NAME", "demo-3")]), 64, &["controller demo-3 (node 3) is not among the voters"]);
     assert!(cluster.files("pods").is_empty());
 }
@@ -162,7 +162,7 @@ fn init_and_explain_read_variables_as_the_image_does() {
     assert_exit(
         &cluster.init(&wrong),
         64,
-        &["KAFKA_CFG_NODE_ID: `node.id` cannot be set here", "KAFKA_KRAFT_CLUSTER_ID: \"abc\"; want "],
+        &["KAFKA_CFG_NODE_ID: `node.id` cannot be set here", "KAFKA_KRAFT_CLUSTER_ID is \"abc\", expected "],
     );
 }
 
@@ -278,14 +278,14 @@ fn explain_shows_only_what_init_will_do() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     let explain = || text(&cluster.run(&["explain"], &[POD_VARIABLE]).stdout);
     let before = explain();
-    assert!(before.contains("<random>") && !before.contains("keep leaf"), "{before}");
+    assert!(before.contains("<random>") && !before.contains("keep certificate"), "{before}");
     assert_eq!(explain(), before);
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     let (after, again) = (explain(), text(&cluster.init(&[POD_VARIABLE]).stdout));
-    let leaf = &again.split_once("kept leaf ").unwrap().1[..8];
-    assert!(after.contains(&format!("node: keep leaf {leaf}, due for renewal at 2")), "{after}");
+    let leaf = &again.split_once("kept certificate ").unwrap().1[..8];
+    assert!(after.contains(&format!("node: keep certificate {leaf}, due for renewal at 2")), "{after}");
     cluster.set_host("127.0.0.9");
-    assert!(!explain().contains("keep leaf"));
+    assert!(!explain().contains("keep certificate"));
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn pod_metadata_is_read_from_the_downward_api_folder() {
         assert!(written.contains(want), "want {want:?} in\n{written}");
     }
     let other = [("POD_NAME", "demo-broker-1")];
-    let want = "POD_NAME is \"demo-broker-1\", and podinfo/name contains \"demo-broker-2\"";
+    let want = "POD_NAME is \"demo-broker-1\", but podinfo/name contains \"demo-broker-2\"";
     assert_exit(&cluster.run(&["init", "--pod-info", "podinfo"], &other), 64, &[want]);
 }
 
@@ -356,7 +356,7 @@ fn attached_sidecar_outlives_missing_properties() {
     let ended = sidecar.try_wait().unwrap();
     sidecar.kill().unwrap();
     sidecar.wait().unwrap();
-    assert!(line.contains("trying again for 45 s") && ended.is_none(), "{ended:?}: {line}");
+    assert!(line.contains("retrying for up to 45 s") && ended.is_none(), "{ended:?}: {line}");
 }
 
 #[test]
@@ -444,7 +444,7 @@ fn flags_of_new_cluster_are_used_or_refused() {
     let run = |line: &str| cluster.run(&Vec::from_iter(format!("new-cluster {line}").split(' ')), &[]);
     assert!(text(&run("-o all --lifetime 7d").stdout).contains("lifetime: \"7d\"\n"));
     assert_exit(&run("--source secret --lifetime 7d"), 64, &["--lifetime has no effect"]);
-    assert_exit(&run("--controllers 5"), 64, &["want --mode dedicated"]);
+    assert_exit(&run("--controllers 5"), 64, &["add --mode dedicated"]);
 }
 
 #[test]
@@ -461,7 +461,7 @@ fn local_nodes_have_different_loopback_addresses() {
     let want = format!("listeners=CONTROLLER://{range}.103:9093\n");
     assert!(written.contains(&want), "want {want:?} in\n{written}");
     let too_many = cluster.run(&["new-cluster", "--local", "/tmp/x", "--replicas", "300"], &[]);
-    assert_exit(&too_many, 64, &["its range is 0..253"]);
+    assert_exit(&too_many, 64, &["the pool's range is 0..253"]);
     let alone = cluster.run(&["new-cluster", "--lifetime", "2m"], &[]);
     assert_exit(&alone, 64, &["--local"]);
 }
@@ -476,7 +476,7 @@ fn a_new_cluster_forms_when_controllers_need_a_login() {
     assert_exit(&cluster.init(&[POD_VARIABLE]), 0, &[]);
     cluster.edit("formed: false", "formed: true");
     let want =
-        "controller 0: not queried: listener CONTROLLER needs a SASL login, and the settings have no `agent.sasl`";
+        "controller 0: not queried: listener CONTROLLER needs SASL credentials, and the settings have no `agent.sasl`";
     assert_exit(&cluster.init(&[("POD_NAME", "demo-1")]), 1, &["[EmptyDiskLeaderMissing]", want]);
     // With `agent.sasl` they are queried.
     let password = cluster.path("agent.password");
@@ -534,7 +534,7 @@ fn a_cluster_with_a_known_leader_is_not_new() {
     let id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
     fs::create_dir_all(cluster.path("pods/demo-0/run")).unwrap();
     fs::write(cluster.path("pods/demo-0/run/leader-seen"), id.trim_matches('"')).unwrap();
-    let want = "another node has shown to this pod before";
+    let want = "another node showed to this pod earlier";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["[EmptyDiskLeaderMissing]", want]);
 }
 

@@ -22,8 +22,8 @@ fn values_that_kafka_rejects_are_refused() {
     let cluster = LocalCluster::new(&["--replicas", "1"]);
     fs::create_dir(cluster.path("properties")).unwrap();
     fs::write(cluster.path("properties/all.properties"), LINES).unwrap();
-    let wanted = "want a whole number from 1 to 2147483647";
-    let variable_error = format!("num.io.threads (env KAFKA_NUM_IO_THREADS): the value is \"0\"; {wanted}");
+    let wanted = "expected a whole number from 1 to 2147483647";
+    let variable_error = format!("num.io.threads (env KAFKA_NUM_IO_THREADS): the value is \"0\", {wanted}");
     let refused = cluster.init(&[POD_VARIABLE, ("KAFKA_NUM_IO_THREADS", "0")]);
     assert_exit(&refused, 64, &["the value is \"three\"", &variable_error, "min.insync.replicas (file ", wanted]);
     assert_exit(&refused, 64, &IGNORED);
@@ -245,10 +245,10 @@ fn super_users_are_only_excluded_where_that_works() {
     let with_login = format!("{excluded}, securityProtocol: SASL_SSL, saslMechanisms: [PLAIN]");
     for (settings, want) in [
         (listeners(excluded, ""), "listener B is for nodes, which are super users"),
-        (listeners("", &with_login), "listener C is SASL_SSL with clientAuth: none; want SSL"),
-        (listeners("", &format!("{excluded}, clientAuth: requested")), "want SSL with clientAuth: required"),
-        (listeners("", excluded) + "\nauthorizer: none", "want authorizer: standard"),
-        (listeners("", excluded) + "\nproperties: {all: {principal.builder.class: a.B}}", "want no principal.builder"),
+        (listeners("", &with_login), "listener C uses SASL_SSL with clientAuth: none; use SSL"),
+        (listeners("", &format!("{excluded}, clientAuth: requested")), "use SSL with clientAuth: required"),
+        (listeners("", excluded) + "\nauthorizer: none", "set authorizer: standard"),
+        (listeners("", excluded) + "\nproperties: {all: {principal.builder.class: a.B}}", "remove principal.builder"),
         (listeners("", ", allowSuperusers: false"), "allowSuperUsers"),
     ] {
         assert_exit(&with_settings(&settings).run(&["explain", "--pod-name", "demo-broker-0"], &[]), 64, &[want]);

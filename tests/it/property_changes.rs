@@ -100,7 +100,7 @@ async fn change_of_unreadable_settings_has_a_warning() {
     let not_yaml = json!({"metadata": {"name": "events"}, "data": {"cluster.yaml": "a: ["}});
     for old in [config_map(&format!("{}\nreload: later", all(MONTH))), not_yaml] {
         let found = update(&old, &config_map(""), Some(true)).await.unwrap().concat();
-        assert!(found.contains("the former settings cannot be read, so this change was not checked"), "{found}");
+        assert!(found.contains("the previous settings cannot be read, so this change was not checked"), "{found}");
     }
 }
 
@@ -148,7 +148,7 @@ async fn shorter_retention_gets_a_warning() {
 async fn line_without_effect_is_named() {
     let longer = "log.retention.ms: -1";
     for (old, new, want) in [
-        (longer, format!("{longer}, {MONTH}").as_str(), "log.retention.hours is hidden by log.retention.ms"),
+        (longer, format!("{longer}, {MONTH}").as_str(), "log.retention.hours is overridden by log.retention.ms"),
         ("", "log.roll.days: 60", "log.roll.days (settings properties.all): Kafka 4.4"),
         ("message.max.bytes: 5000000", "", "keep their value until they restart"),
     ] {
@@ -190,7 +190,10 @@ async fn line_behind_a_variable_is_named_and_may_go() {
     let [month, longer, shorter, none] = lines.map(|line| config_map(&all(line)));
 
     let refusal = update_beside(&objects, "configmaps", &month, &longer).await.unwrap_err();
-    assert!(refusal.contains("is hidden by `log.retention.hours: 720` (env KAFKA_LOG_RETENTION_HOURS)"), "{refusal}");
+    assert!(
+        refusal.contains("is overridden by `log.retention.hours: 720` (env KAFKA_LOG_RETENTION_HOURS)"),
+        "{refusal}"
+    );
 
     // The chart may remove the variable in the same upgrade.
     let mut of_chart = longer.clone();
@@ -200,7 +203,7 @@ async fn line_behind_a_variable_is_named_and_may_go() {
 
     let found = update_beside(&objects, "configmaps", &month, &shorter).await.unwrap().concat();
     assert!(
-        found.contains("is hidden by log.retention.hours (env KAFKA_LOG_RETENTION_HOURS) in pool events"),
+        found.contains("is overridden by log.retention.hours (env KAFKA_LOG_RETENTION_HOURS) in pool events"),
         "{found}"
     );
     assert_eq!(update_beside(&objects, "configmaps", &month, &none).await, Ok(Vec::new()));
@@ -262,7 +265,7 @@ async fn change_may_not_leave_tokens_unverified() {
     assert_refused("", &settings("4.4.0", &[keys, claims, &format!("{handler}s")]), "does not start").await;
     let without_audience = settings("4.4.0", &[handler, keys, "sasl.oauthbearer.expected.issuer: a"]);
     assert_refused("", &without_audience, "expected.audience").await;
-    assert_refused("", &settings("4.4.0", &[&handler.replace("@.", "@.secured.")]), "want the class").await;
+    assert_refused("", &settings("4.4.0", &[&handler.replace("@.", "@.secured.")]), "set the class").await;
 
     // A port that had tokens is not new.
     let with_own_keys = settings("4.4.0", &[&format!("listener.name.t.{keys}"), claims]);
@@ -293,7 +296,7 @@ async fn last_acl_is_reported_if_a_variable_allows_all() {
 
     let old = config_map("clients: {allow: [{principal: 'User:CN=a', consume: [a]}]}");
     let found = update_beside(&objects, "configmaps", &old, &config_map("")).await.unwrap().concat();
-    assert!(found.contains("opens the topic \"a\" to all"), "{found}");
+    assert!(found.contains("opens the topic \"a\" to everyone"), "{found}");
 }
 
 #[tokio::test]

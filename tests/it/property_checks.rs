@@ -65,8 +65,8 @@ fn jaas_lines_are_checked_without_printing_them() {
     check(&plain, &format!("{key}={PLAIN} user_a=\"hunter2\";"), &[]);
     check(&plain, &format!("sasl.jaas.config={PLAIN};"), &[("warning", &format!("{key} is not set"))]);
     check(&plain, &format!("{key}={PLAIN} user_a=\"hunter2\""), &[("error", "does not end with ';'")]);
-    check(&plain, &format!("{key}={PLAIN} user_a=1hunter2;"), &[("error", "option 1 of the JAAS line")]);
-    check(&plain, &format!("{key}=PlainLoginModule required;"), &[("error", "want org.apache.kafka.")]);
+    check(&plain, &format!("{key}={PLAIN} user_a=1hunter2;"), &[("error", "option 1 of the JAAS configuration")]);
+    check(&plain, &format!("{key}=PlainLoginModule required;"), &[("error", "expected org.apache.kafka.")]);
     check(&plain, &format!("{key}={SCRAM};"), &[("warning", "module of another mechanism")]);
     check(&plain, &format!("{key}=com.example.LdapModule required;"), &[]);
     let quoted = format!("{key}={PLAIN} user_a=\u{201c}hunter2\u{201d};");
@@ -86,9 +86,9 @@ fn properties_for_a_role_without_a_pool_are_a_warning() {
 #[test]
 fn key_of_clients_or_topics_is_a_warning() {
     for settings in ["", "strictProperties: true\n"] {
-        check(settings, "max.request.size=8000000", &[("warning", "of clients, and brokers have message.max.bytes")]);
+        check(settings, "max.request.size=8000000", &[("warning", "of clients, and brokers use message.max.bytes")]);
         check(settings, "auto.offset.reset=earliest", &[("warning", "it is a key of clients")]);
-        check(settings, "segment.ms=60000", &[("warning", "of topics, and brokers have log.roll.ms")]);
+        check(settings, "segment.ms=60000", &[("warning", "of topics, and brokers use log.roll.ms")]);
         check(settings, "message.max.bytes=8000000\nplugin.max.request.size=1", &[]);
     }
 }
@@ -166,7 +166,7 @@ fn super_user_that_cannot_match_is_a_warning() {
 
 #[test]
 fn nodes_that_would_be_denied_are_a_warning() {
-    let anonymous = [("warning", "nodes are User:ANONYMOUS there")];
+    let anonymous = [("warning", "nodes authenticate as User:ANONYMOUS,")];
     check(&listeners("securityProtocol: PLAINTEXT", TLS), "", &anonymous);
     let without_certificates = listeners("clientAuth: none", TLS);
     check(&without_certificates, "", &anonymous);
@@ -175,11 +175,11 @@ fn nodes_that_would_be_denied_are_a_warning() {
     check(&listeners("clientAuth: requested", "clientAuth: none"), "", &[]);
     let scram = listeners(&sasl("SCRAM-SHA-512"), TLS);
     let no_login = ("warning", "JAAS line has no username and password");
-    check(&scram, "", &[no_login, ("warning", "want agent.sasl in the settings")]);
+    check(&scram, "", &[no_login, ("warning", "set agent.sasl in the settings")]);
     check(&(scram + AGENT_LOGIN), "", &[no_login]);
     let plain = listeners(&sasl("PLAIN"), TLS) + AGENT_LOGIN;
     let login = format!("listener.name.internal.plain.sasl.jaas.config={PLAIN} username=a password=hunter2");
-    check(&plain, &format!("{login} user_a=hunter2;"), &[("warning", "nodes are User:a there")]);
+    check(&plain, &format!("{login} user_a=hunter2;"), &[("warning", "nodes authenticate as User:a,")]);
     let as_super_user = plain.replace("superUsers: [", "superUsers: ['User:a', ");
     check(&as_super_user, &format!("{login} user_a=hunter2;"), &[]);
     check(&as_super_user, &format!("{login} user_a=other;"), &[("warning", "no option user_a with its own password")]);
@@ -190,7 +190,7 @@ fn cluster_that_cannot_work_as_a_whole_is_a_warning() {
     let unmet = ("warning", "[ReplicationCannotBeMet]");
     check("", "min.insync.replicas=3", &[]);
     check("", "min.insync.replicas=4", &[unmet, unmet]);
-    check("", "offsets.topic.replication.factor=4", &[("warning", "factor is 4, and the number of brokers 3")]);
+    check("", "offsets.topic.replication.factor=4", &[("warning", "factor is 4, but the number of brokers is 3")]);
     check("", "transaction.state.log.replication.factor=1", &[("warning", "transaction.state.log.min.isr (default)")]);
     let one_host = "advertisedHost: kafka.example";
     let shared = [("warning", "demo-0 and demo-1 advertise the same address kafka.example:")];
@@ -198,7 +198,7 @@ fn cluster_that_cannot_work_as_a_whole_is_a_warning() {
     check(&listeners(TLS, one_host), "", &shared);
     check(&listeners(TLS, &format!("{one_host}, advertisedPort: '{{30000+ordinal}}'")), "", &[]);
     check("superUsers: ['User:']\n", "", &[("warning", "matches every certificate without a subject")]);
-    check("agent: {port: 9092}\n", "", &[("warning", "listener CLIENT has port 9092, and the agent has it too")]);
+    check("agent: {port: 9092}\n", "", &[("warning", "listener CLIENT uses port 9092, which the agent also uses")]);
 }
 
 #[test]
@@ -206,16 +206,19 @@ fn values_are_compared_with_kafkas_defaults() {
     for (lines, want) in [
         (
             "replica.lag.time.max.ms=400",
-            "replica.fetch.wait.max.ms is 500, replica.lag.time.max.ms is 400; want the first at most",
+            "replica.fetch.wait.max.ms is 500 and replica.lag.time.max.ms is 400, expected the first to be at most",
         ),
-        ("connections.max.idle.ms=100", "connections.max.idle.ms is 100; want the first less than the second"),
+        (
+            "connections.max.idle.ms=100",
+            "connections.max.idle.ms is 100, expected the first to be less than the second",
+        ),
         ("group.consumer.session.timeout.ms=10000", "group.consumer.min.session.timeout.ms is 45000"),
         ("queued.max.request.bytes=1000000", "socket.request.max.bytes is 104857600"),
-        ("log.cleaner.threads=0", "want at least one thread"),
-        ("log.retention.hours=0", "want at least 1, or -1"),
-        ("num.partitions=${env:PARTITIONS}", "want env in config.providers"),
+        ("log.cleaner.threads=0", "expected at least one thread"),
+        ("log.retention.hours=0", "expected at least 1, or -1"),
+        ("num.partitions=${env:PARTITIONS}", "add env to config.providers"),
         ("authorizer.class.name=StandardAuthorizer", "the class is misspelt"),
-        ("authorizer.class.name=", "want `authorizer: none` in the settings"),
+        ("authorizer.class.name=", "set `authorizer: none` in the settings"),
     ] {
         check("", lines, &[("error", want)]);
     }
@@ -692,7 +695,7 @@ fn rules_for_tokens_follow_the_release() {
 fn missing_token_handler_is_named_before_a_restart() {
     let settings = fs::read_to_string(LocalCluster::new(&[]).path("cluster.yaml")).unwrap();
     let warnings = webhook_warnings(&(settings + &listeners(TLS, &sasl("OAUTHBEARER")))).concat();
-    assert!(warnings.contains("unless the pod's variables or files have it [TokenLoginClosed]"), "{warnings}");
+    assert!(warnings.contains("unless the pod's variables or files set it [TokenLoginClosed]"), "{warnings}");
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn webhook_replaces_an_earlier_injection_with_its_image() {
         let (pod, warnings) = admitted(&earlier, &manifest);
         assert_eq!(pod, template(&injected(&manifest)));
         let want = [
-            format!("the injection of kraftlet \"0.0.9\" is replaced by that of {VERSION}"),
+            format!("the injection of kraftlet \"0.0.9\" is replaced by the injection of {VERSION}"),
             format!("the agent's image \"kraftlet:frozen\" is replaced by \"{IMAGE}\""),
         ];
         assert_eq!(warnings, want);

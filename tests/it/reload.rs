@@ -112,7 +112,7 @@ fn listeners_are_checked_until_all_serve_the_new_leaf() {
         verify_listeners(&checks, Instant::now() + LONG_TIMEOUT).await
     });
     for report in reports {
-        assert_eq!(report.to_string(), format!("listener INTERNAL serves leaf {}", leaf.short()));
+        assert_eq!(report.to_string(), format!("listener INTERNAL serves certificate {}", leaf.short()));
     }
 }
 
@@ -135,7 +135,7 @@ fn the_last_report_is_returned_at_the_deadline() {
         verify_listeners(&[check(address, &client, &expected)], Instant::now() + ONE_CHECK).await.remove(0)
     });
     let (old, new) = (fingerprint(&old).short(), expected.leaf.short());
-    assert_eq!(report.to_string(), format!("listener INTERNAL still presents leaf {old}; want {new}"));
+    assert_eq!(report.to_string(), format!("listener INTERNAL still presents certificate {old}, expected {new}"));
 }
 
 #[test]

@@ -87,11 +87,11 @@ Other copies:
 - The node has replicas of 6 partitions. Each is in sync on another broker that responds.
 
 Steps:
-1. Delete the claim data-events-1. This deletes the data on its volume, unless its reclaim policy is Retain.
+1. Delete the PVC data-events-1. This deletes the data on its volume, unless its reclaim policy is Retain.
 2. Delete the pod events-1. The StatefulSet creates it again, with an empty disk.
-3. Wait until events-1 votes and is in sync.
+3. Wait until events-1 is a voter and is in sync.
 
-If there is no new machine yet, add it first. Otherwise the pod can start beside another Kafka pod, and its new volume keeps it there.
+If there is no new machine yet, add it first. Otherwise the pod can start on the same machine as another Kafka pod, and its new volume keeps it there.
 
 Nothing has been changed. To proceed:
   kubectl kraftlet replace --namespace prod --cluster events events-1 --confirm
@@ -119,7 +119,9 @@ fn disk_is_kept_while_no_agent_reports_the_copies() {
     let printed = replace(&proxied, "events-1 --confirm --timeout 1s", 1);
     assert!(printed.contains("[QuorumLeaderless] [ReplacementBlocked]"), "{printed}");
     set_copies(&proxied, 400, json!({"reason": "OrderInvalid", "message": "the request is not one of a recovery"}));
-    assert!(replace(&proxied, "events-1 --confirm", 2).contains("no agent reports the copies"));
+    assert!(
+        replace(&proxied, "events-1 --confirm", 2).contains("no agent reports which nodes have copies of the data")
+    );
     assert_eq!(*proxied.deletions.lock().unwrap(), []);
 }
 
@@ -149,7 +151,7 @@ fn node_that_has_lost_the_role_broker_keeps_a_last_replica() {
     let mut report = copies(false);
     report["copies"]["partitions"]["count"] = json!(0);
     set_broker_report(report);
-    assert!(replace(&proxied, "events-1 --confirm --timeout 1s", 1).contains("The node has no replicas"));
+    assert!(replace(&proxied, "events-1 --confirm --timeout 1s", 1).contains("The node has no partition replicas"));
     assert!(proxied.objects.get(CLAIM).is_none());
 }
 
@@ -166,10 +168,10 @@ fn running_pod_that_would_not_start_again_keeps_its_disk() {
 fn pod_that_is_named_by_mistake_is_left_alone() {
     let proxied = with_running_machine();
     let printed = replace(&proxied, "events-1 --confirm", 0);
-    assert!(printed.contains("Nothing has been changed: events-1 votes and is in sync."), "{printed}");
+    assert!(printed.contains("Nothing has been changed: events-1 is a voter and is in sync."), "{printed}");
     assert!(replace(&proxied, "events-1 --confirm --disk 0badc0de", 0).contains("events-1 has no disk 0badc0de"));
-    assert!(replace(&proxied, "events-1 --confirm --disk data-events-1", 64).contains("want 8 hexadecimal digits"));
-    assert!(replace(&proxied, "events-7 --confirm", 64).contains("events-7 is no node of cluster events"));
+    assert!(replace(&proxied, "events-1 --confirm --disk data-events-1", 64).contains("expected 8 hexadecimal digits"));
+    assert!(replace(&proxied, "events-7 --confirm", 64).contains("events-7 is not a node of cluster events"));
     proxied.objects.edit("/apis/apps/v1/namespaces/prod/statefulsets/events", |set| set["spec"]["replicas"] = json!(1));
     assert!(replace(&proxied, "events-1 --confirm --disk 3f2a91c2", 2).contains("no new pod would start"));
     assert_eq!(*proxied.deletions.lock().unwrap(), []);

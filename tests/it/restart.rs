@@ -142,13 +142,16 @@ fn pod_that_init_holds_keeps_its_notes() {
     for (state, last_state, want) in [
         (json!({"waiting": {"reason": "CrashLoopBackOff"}}), refused.clone(), "want all pods stopped"),
         (refused, json!({}), "want all pods stopped"),
-        (json!({"running": {}}), json!({}), "kraftlet-init has the way out"),
+        (json!({"running": {}}), json!({}), "kraftlet-init for the next step"),
     ] {
         let proxied = cluster();
         stop_kafka(&proxied, &json!({"name": "kraftlet-init", "state": state, "lastState": last_state}));
         for line in ["restart --timeout 1s", "restart events-1 --timeout 1s"] {
             let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, line);
-            assert!(code == 1 && failed.contains("init holds events-1") && failed.contains(want), "{failed}");
+            assert!(
+                code == 1 && failed.contains("init is blocking the start of events-1") && failed.contains(want),
+                "{failed}"
+            );
             assert!(!is_evicted(&proxied));
         }
     }

@@ -166,7 +166,7 @@ fn note_that_cannot_be_written_is_a_warning() {
 
     let output = init_with(&cluster, FOR_EVER);
     assert_exit(&output, 0, &[]);
-    assert!(text(&output.stdout).contains("warning: the retention is not noted"), "{}", text(&output.stdout));
+    assert!(text(&output.stdout).contains("warning: the retention cannot be saved"), "{}", text(&output.stdout));
 }
 
 /// Without an id, the note is of this cluster.

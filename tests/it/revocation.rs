@@ -136,7 +136,7 @@ fn revocation_is_stored_confirmed_and_recorded_once() {
     });
     proxied.objects.put("/api/v1/namespaces/apps/pods/shop-x", pod);
     for line in ["revoke --pod apps/shop-x", "revoke --serial 00:1A"] {
-        check(&proxied, line, 0, &["events-1: in force, 2 connections ended", "2 of 2 nodes, 4 connections ended"]);
+        check(&proxied, line, 0, &["events-1: applied, 2 connections closed", "2 of 2 nodes, 4 connections closed"]);
         assert_eq!(stored_serials(&proxied), ["1a"]);
     }
     let events = proxied.objects.objects_below("/apis/events.k8s.io/v1/namespaces/prod/events");
@@ -149,7 +149,7 @@ fn revocation_needs_no_settings_and_is_restored_from_the_nodes() {
     let proxied = confirming_cluster();
     let settings = proxied.objects.get(CONFIG_MAP).unwrap();
     proxied.objects.remove(CONFIG_MAP);
-    check(&proxied, "revoke --principal User:CN=shop", 0, &["2 of 2 nodes", "note: of other CAs"]);
+    check(&proxied, "revoke --principal User:CN=shop", 0, &["2 of 2 nodes", "note: certificates from CAs other than"]);
     assert_eq!(serials_in_state(&proxied), ["1a"]);
     proxied.objects.remove(STATE);
     proxied.objects.put(CONFIG_MAP, settings);
@@ -176,7 +176,7 @@ fn refused_revocation_stores_nothing() {
     let proxied = confirming_cluster();
     // The renewal succeeds, but the source is a Secret that still has the same certificate.
     set_response(&proxied, "events-1", &["/v1/renew"], (202, json!({"order": 9})));
-    check(&proxied, "revoke --pod events-1", 2, &["still gives events-1 the same one"]);
+    check(&proxied, "revoke --pod events-1", 2, &["still provides the same certificate to events-1"]);
     check(&proxied, "revoke --principal CN=events-node", 2, &["the subject of the nodes"]);
     check(&proxied, "revoke --principal CN=nobody", 2, &["[CertificateNotSeen]"]);
     check(&proxied, "revoke --principal apps.web", 2, &["such as User:CN=apps.web"]);
@@ -186,7 +186,7 @@ fn refused_revocation_stores_nothing() {
     for pod in ["events-0", "events-1"] {
         set_response(&proxied, pod, &[REVOCATIONS_PATH], without_engine.clone());
     }
-    check(&proxied, "revoke --serial 1a", 2, &["no node can refuse a certificate", "attached"]);
+    check(&proxied, "revoke --serial 1a", 2, &["no node can reject a revoked certificate", "attached"]);
     assert_eq!(stored_serials(&proxied), [""; 0]);
 }
 
@@ -220,7 +220,7 @@ fn login_gets_the_steps_that_end_its_access() {
     }
     let output = check(&proxied, "revoke --principal User:a@b", 2, &["--user 'a@b' --delete-config SCRAM-SHA-512"]);
     assert!(!output.contains(empty) && !output.contains("clients.allow"), "{output}");
-    check(&proxied, "revoke --principal User:CN=intern", 2, &["no node can refuse a certificate"]);
+    check(&proxied, "revoke --principal User:CN=intern", 2, &["no node can reject a revoked certificate"]);
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn dry_run_changes_nothing_and_names_what_is_unknown() {
     for line in [
         "no rotation is in progress\n  next: signer: create the next CA\n",
         "  would wait for unknown: no list of clients from events-1: ",
-        "kraftlet cannot know which CAs a client without the sidecar trusts",
+        "kraftlet cannot determine which CAs a client without the sidecar trusts",
     ] {
         assert!(printed.contains(line), "{printed}");
     }
@@ -102,7 +102,7 @@ fn node_with_earlier_settings_holds_the_rotation() {
     let proxied = cluster_of_signer();
     edit_certificate(&proxied, "events-1", |certificate| certificate["name"] = json!("renamed"));
     let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run");
-    assert!(printed.contains("waits for events-1: it runs with earlier settings"), "{printed}{failed}");
+    assert!(printed.contains("waiting for events-1: it runs with outdated settings"), "{printed}{failed}");
     assert!(!printed.contains("create the next CA"), "{printed}");
 }
 
@@ -111,7 +111,7 @@ fn rotation_starts_only_with_all_nodes() {
     let proxied = cluster_of_signer();
     set_settings(&proxied, "{signer: {}}", 3);
     let (code, _, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 1s");
-    assert!(code == 1 && failed.contains("waits for events-2 [CaRotationTimedOut]"), "{failed}");
+    assert!(code == 1 && failed.contains("waiting for events-2 [CaRotationTimedOut]"), "{failed}");
     assert_eq!(rotate_annotation(&proxied), Value::Null);
 
     set_settings(&proxied, "{signer: {}}", 2);
@@ -123,7 +123,7 @@ fn rotation_starts_only_with_all_nodes() {
     let (_, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 5s");
     assert_eq!(rotate_annotation(&proxied), "wait-for-clients", "{printed}{failed}");
     let (code, printed, failed) = run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --timeout 1s");
-    assert!(code == 1 && failed.contains("stage 1 of 3, trust the next CA: waits for signer"), "{failed}");
+    assert!(code == 1 && failed.contains("stage 1 of 3, trust the next CA: waiting for signer"), "{failed}");
     assert!(!printed.contains("create the next CA") && failed.contains("Run the command again"), "{printed}{failed}");
 }
 
@@ -139,7 +139,7 @@ fn ca_of_another_owner_is_refused_with_the_steps() {
     assert!(code == 1 && failed.contains("the signer has not imported Secret prod.events"), "{failed}");
 
     set_settings(&proxied, "{secret: {name: events-tls}}", 2);
-    check("1. Have both CAs in ca.crt of Secret events-tls");
+    check("1. Put both CAs into ca.crt of Secret events-tls");
     set_settings(&proxied, "{certManager: {issuer: {name: company}}}", 2);
     check("change the CA of Issuer company");
 }
@@ -163,7 +163,7 @@ fn secret_of_a_client_has_the_root_too() {
 fn next_ca_that_may_have_leaked_too_is_announced() {
     let proxied = cluster_of_signer();
     let is_announced =
-        || run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").1.contains("next CA exists already");
+        || run_plugin(&proxied, PROXY_SCRIPT, "rotate-ca --dry-run").1.contains("next CA already exists");
     assert!(!is_announced());
     let next = cluster_of_signer().objects.get(SECRET).unwrap();
     proxied.objects.edit(SECRET, |secret| {
@@ -275,5 +275,5 @@ fn only_a_lock_out_continues_without_a_usable_input() {
     check("Secret cas/own does not exist");
 
     proxied.objects.put(&SECRET.replace("prod.events", "own"), json!(leaked));
-    check("has been retired");
+    check("a retired key");
 }

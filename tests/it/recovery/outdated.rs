@@ -71,7 +71,7 @@ fn refusal_changes_nothing_and_prints_the_confirmation() {
     let output = cluster.init(&[POD_VARIABLE, ("POD_NAMESPACE", "prod")]);
     let command =
         r#"`kubectl patch configmap kraftlet-state -n prod --type merge -p '{"data":{"demo.log-ends.json":null}}'`"#;
-    assert_exit(&output, 1, &["ends at offset 20, and had reached 50", command]);
+    assert_exit(&output, 1, &["ends at offset 20, but had already reached offset 50", command]);
     assert_eq!(cluster.files("pods"), before);
     assert!(NodeReport::from_init_log(&text(&output.stdout)).unwrap().disk.is_outdated);
     fs::remove_file(log_ends_file(&cluster.path("cluster.yaml"))).unwrap();
