@@ -62,17 +62,17 @@ mod tests {
         assert_eq!(finding(b""), "1:1 the settings are empty, expected a mapping with `apiVersion`, `kind`, …");
         assert_eq!(
             finding(b"a: 1\nb: \xff"),
-            "2:4 the text has an invalid byte at line 2, column 4; want a file that is saved as UTF-8"
+            "2:4 the text has an invalid byte at line 2, column 4: save the file as UTF-8"
         );
         assert_eq!(finding(b"a: &x 1\nb: *x"), "1:7 anchors and aliases are not supported; write the value out");
         assert_eq!(finding(b"a: !!str 1"), "1:10 tags are not supported");
-        assert_eq!(finding(b"a: 1\n---\nb: 2"), "3:1 a second YAML document begins here; want one");
+        assert_eq!(finding(b"a: 1\n---\nb: 2"), "3:1 a second YAML document begins here, expected only one");
         assert!(finding("- ".repeat(100).as_bytes()).contains("nested deeper than 32 levels"));
         assert!(finding(&vec![b'a'; 5_000_000]).contains("the settings are 5000000 bytes, expected at most 262144"));
-        assert!(finding(&b"- 1\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
-        assert!(finding(&b"#\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments; want fewer"));
+        assert!(finding(&b"- 1\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments: remove some"));
+        assert!(finding(&b"#\n".repeat(60_000)).ends_with(" more than 20480 keys, values and comments: remove some"));
         let long = [&b"a: "[..], &[b'x'; 40_000]].concat();
-        assert_eq!(finding(&long), "1:4 a value of 40000 bytes; want at most 32768");
+        assert_eq!(finding(&long), "1:4 the value has 40000 bytes, expected at most 32768");
         assert!(finding(b"a: [1").starts_with("1:4 not YAML: unclosed bracket"), "{}", finding(b"a: [1"));
     }
 

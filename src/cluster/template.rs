@@ -240,6 +240,6 @@ mod tests {
             r#"template "{hostname}": unknown variable "hostname", expected pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a calculation with ordinal and nodeId"#,
         );
         check("{9223372036854775807*nodeId}", r#"template "{9223372036854775807*nodeId}": the number is too large"#);
-        check(&format!("{{{}1}}", "1+".repeat(600)), "template of 1203 bytes; want at most 1024");
+        check(&format!("{{{}1}}", "1+".repeat(600)), "template has 1203 bytes, expected at most 1024");
     }
 }

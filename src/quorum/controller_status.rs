@@ -320,7 +320,11 @@ mod tests {
                 node_config(3),
                 &other_disk,
                 1,
-                &format!("leader 1 lists voter 3 with directory id {listed}, but this disk has {on_disk}"),
+                &format!(
+                    "leader 1 lists voter 3 with directory id {listed}, but this disk has {on_disk}. That voter is caught \
+                     up, so Kafka may see a different disk from its agent: if this lasts, give the node a new pod with \
+                     kubectl kraftlet restart"
+                ),
             ),
             (of_static, &without_3, 1, "leader 1 lists voters 1, 2, but the settings also list node 3"),
             (node_config(101), &healthy, 1, "an observer of leader 1 in epoch 7"),

@@ -117,8 +117,8 @@ fn state_with_leader(history: &QuorumHistory, config: &NodeConfig, last_state: Q
     }
     let all = format_voter_count(report.voters.len());
     let may_fail = match count_spare(&report.voters) {
-        0 => "none may fail".to_owned(),
-        spare => format!("{spare} more may fail"),
+        0 => "none can fail".to_owned(),
+        spare => format!("{spare} more can fail"),
     };
     let Some(since) = history.lagging_since else {
         return Some((QuorumState::Healthy, history.timeline.now, format!("{leader}; {all} caught up, {may_fail}")));

@@ -84,7 +84,7 @@ fn failed_follower_degrades_the_quorum() {
     assert_eq!((quorum.since, quorum.spare_voters, quorum.epochs_per_minute), (at(5), Some(0), 0));
     assert_eq!(
         quorum.message,
-        "node 1 leads in epoch 7; 2 of 3 voters caught up, none may fail: voter 3 has not fetched for 4.0 s"
+        "node 1 leads in epoch 7; 2 of 3 voters caught up, none can fail: voter 3 has not fetched for 4.0 s"
     );
     node_config(1).run_scenario(&[(9, "L1e7 lcs", Q::Degraded, M::Leader), (1, "L1e7 lcc", Q::Healthy, M::Leader)]);
 }

@@ -8,10 +8,10 @@
   refusal: which the empty cluster orders would replace
 - name: a list of listeners in place of the default one
   set: {/settings/listeners: [{name: PARTNERS, port: 9097, for: [clients]}]}
-  refusal: extraListeners adds to it
+  refusal: use extraListeners to add a listener
 - name: a removed listener beside a typo
   set: {/settings/listeners/2: null, /settings/superUsers: [CN=admin]}
-  refusal: want <type>:<name>
+  refusal: expected <type>:<name>
 - name: larger disks
   set: {/storage: 20Gi}
   refusal: enlarge
@@ -53,6 +53,6 @@
   refusal: "settings.certificates.node.storePasswordFile: a PEM store has no password"
 - name: the id of the running cluster
   set: {/settings/clusterId: q0vKzSbHQm6oXGrJv8mYmA}
-  refusal: "`formed: true` beside the `clusterId`"
+  refusal: "`formed: true` together with its `clusterId`"
 - name: a value that waits for its switch
   set: {/metrics/podMonitor/labels: {release: prometheus}}

@@ -221,8 +221,8 @@ impl<'a> ObservedReplicas<'a> {
         let (alive, dead) = (alive.len(), dead.collect::<Vec<_>>().join(", "));
         if dead.is_empty() {
             // One of the last two voters is not wanted, and leads.
-            let next = "restart its pod, so that the other one leads";
-            return Err(format!("voter {} is not in the settings, but leads; {next}", self.leader.replica_id));
+            let next = "restart its pod, so that the other voter becomes the leader";
+            return Err(format!("voter {} is not in the settings, but is the leader; {next}", self.leader.replica_id));
         }
         Err(format!(
             "{alive} of {voters} voters would be alive after the next change, expected at least {needed}; not alive: \
