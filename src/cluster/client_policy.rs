@@ -167,7 +167,7 @@ fn check_entry_without_pods(entry: &AllowedClient) -> Result<(), String> {
         return Err("the entry is incomplete: set both namespace and serviceAccount, or only a principal".to_owned());
     }
     if entry.common_name.is_some() || entry.lifetime.is_some() {
-        return Err("an entry without pods gets no certificate: remove commonName and lifetime".to_owned());
+        return Err("an entry with only a principal gets no certificate: remove commonName and lifetime".to_owned());
     }
     Ok(())
 }

@@ -66,13 +66,30 @@ impl Listener {
                 format!("listener {name} uses {protocol}, but has no SASL mechanism: list at least one"),
             );
         } else if !protocol.has_sasl() && !mechanisms.is_empty() {
-            findings.add("saslMechanisms", format!("listener {name} uses {protocol}, which has no SASL"));
+            findings.add(
+                "saslMechanisms",
+                format!(
+                    "listener {name} uses {protocol}, which has no SASL: remove saslMechanisms, or change the \
+                     securityProtocol"
+                ),
+            );
         } else if is_for_controllers && mechanisms.iter().any(|one| one.is_scram()) {
             // SCRAM credentials are records of the metadata log. Controllers cannot read it before they have connected.
-            findings.add("saslMechanisms", format!("listener {name} is for controllers, which cannot use SCRAM"));
+            findings.add(
+                "saslMechanisms",
+                format!(
+                    "listener {name} is for controllers, which cannot use SCRAM: choose a different SASL mechanism"
+                ),
+            );
         }
         if !protocol.has_tls() && listener.client_auth.is_some_and(|auth| auth != ClientAuth::None) {
-            findings.add("clientAuth", format!("listener {name} uses {protocol}, which has no certificates"));
+            findings.add(
+                "clientAuth",
+                format!(
+                    "listener {name} uses {protocol}, which has no certificates: remove clientAuth, or use a \
+                     securityProtocol with TLS"
+                ),
+            );
         }
         // ChannelBuilders.create disables client certificates on SASL_SSL unless they are configured.
         let default_auth = if protocol == SecurityProtocol::Ssl { ClientAuth::Required } else { ClientAuth::None };
@@ -215,9 +232,10 @@ mod tests {
             "name: invalid listener name \"9x\", expected at most 64 letters, digits, '_' and '-', starting with a \
              letter; port: listener 9X: port 0 is not valid, expected 1 to 65535; for: listener 9X is for \
              [controllers, clients], expected [controllers], [brokers], [clients] or [brokers, clients]; \
-             saslMechanisms: listener 9X uses SSL, which has no SASL; advertisedPort: template \"{x}\": unknown \
-             variable \"x\", expected pod, statefulSet, ordinal, nodeId, namespace, service, clusterDomain, name, \
-             podIp, hostIp or nodeName, or a calculation with ordinal and nodeId"
+             saslMechanisms: listener 9X uses SSL, which has no SASL: remove saslMechanisms, or change the \
+             securityProtocol; advertisedPort: template \"{x}\": unknown variable \"x\", expected pod, statefulSet, \
+             ordinal, nodeId, namespace, service, clusterDomain, name, podIp, hostIp or nodeName, or a calculation \
+             with ordinal and nodeId"
         );
     }
 }

@@ -227,7 +227,7 @@ impl Cluster {
         if self.quorum == QuorumVoters::Static && pool.roles.is_controller() && pool.pods().all(|one| one != *pod) {
             let message = format!(
                 "controller {pod} (node {node_id}) is not among the voters; a static quorum has one voter for each of \
-                 the pool's `replicas`, and all other nodes need the new number before this one starts"
+                 the pool's `replicas`, so raise `replicas` and restart all other nodes before this controller starts"
             );
             return Err(error(Reason::ControllerNotVoter, message));
         }

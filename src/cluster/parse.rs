@@ -188,7 +188,7 @@ mod tests {
         check(
             "kafka-3",
             "POD_NAME: controller kafka-3 (node 3) is not among the voters; a static quorum has one voter for each of \
-             the pool's `replicas`, and all other nodes need the new number before this one starts",
+             the pool's `replicas`, so raise `replicas` and restart all other nodes before this controller starts",
         );
     }
 

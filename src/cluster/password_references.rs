@@ -35,10 +35,11 @@ pub(super) fn password_reference_findings(properties: &BTreeMap<&str, &str>) -> 
     for (key, value) in properties {
         if !referenced_passwords(key, value).is_empty() {
             let is_checked = properties.get(key.replace(JAAS_KEY, VALIDATOR_KEY).as_str()) == Some(&PLAIN_HANDLER);
-            let effect = if is_checked { "that user cannot log in" } else { "anybody can log in with its text" };
+            let effect =
+                if is_checked { "that user cannot log in" } else { "anyone can log in with that text as the password" };
             let message = format!(
-                "{key} has a reference or a placeholder as a user's password; if nothing replaces it, {effect}; take the \
-                 whole JAAS line from a Secret: docs/how-to/sasl.md#plain"
+                "{key} has a reference or a placeholder as a user's password; if nothing replaces it, {effect}; take \
+                 the whole JAAS configuration from a Secret: docs/how-to/sasl.md#plain"
             );
             findings.push(property_warning(Reason::PasswordIsReference, &message));
         }
@@ -76,8 +77,8 @@ pub fn placeholders_of_other_roles(cluster: &Cluster, own: &BTreeMap<&str, &str>
 
 pub fn placeholder_finding(key: &str, user: &str) -> Finding {
     let message = format!(
-        "{key}: the password of User:{user} is a placeholder, so anybody can log in with its text: set a real \
-         password, or add its config provider to the properties"
+        "{key}: the password of User:{user} is a placeholder, so anyone can log in with the placeholder as the \
+         password: set a real password, or add its config provider to the properties"
     );
     property_warning(Reason::PasswordIsPlaceholder, &message)
 }

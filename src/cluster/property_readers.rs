@@ -154,7 +154,7 @@ fn matches_any(patterns: &[&str], key: &str) -> bool {
 
 fn warning(keys: &[&str], origin: &str, other: ProcessRoles) -> Finding {
     let message = format!(
-        "{} ({origin}): {} nodes read this, but do not get it: move it to properties.all",
+        "{} ({origin}): {} nodes read this too, but do not get it from there: move it to properties.all",
         keys.join(", "),
         other.short_name()
     );

@@ -124,10 +124,14 @@ impl PropertyCheck<'_> {
             return Some(entry);
         }
         if MODULES.contains(&entry.module.as_str()) {
-            let message = format!("the JAAS line has the login module of another mechanism, expected {wanted}");
+            let message =
+                format!("the JAAS configuration has the login module of another mechanism, expected {wanted}");
             self.warn(Reason::JaasLoginUnusable, &key, &message);
         } else if is_misspelt(&entry.module, wanted) {
-            self.refuse(&key, &format!("the JAAS line has the login module {}, expected {wanted}", entry.module));
+            self.refuse(
+                &key,
+                &format!("the JAAS configuration has the login module {}, expected {wanted}", entry.module),
+            );
         }
         None
     }
@@ -139,7 +143,7 @@ impl PropertyCheck<'_> {
         let has_own_login = self.value(&listener.mechanism_key(SaslMechanism::Gssapi, "sasl.login.class")).is_some();
         let is_needed = entry.module == KERBEROS_MODULE && !has_own_login && self.unseen != UnseenInputs::Properties;
         if is_needed && has_name.is_none() {
-            self.refuse(key, &format!("the JAAS line has no serviceName: add that option, or set {name}"));
+            self.refuse(key, &format!("the JAAS configuration has no serviceName: add that option, or set {name}"));
         }
     }
 
@@ -156,7 +160,7 @@ impl PropertyCheck<'_> {
         let consequence = format!("so nodes cannot log in on listener {}", listener.name);
         let Some((user, password)) = entry.option("username").zip(entry.option("password")) else {
             if self.unseen != UnseenInputs::Properties {
-                let message = format!("the JAAS line has no username and password, {consequence}");
+                let message = format!("the JAAS configuration has no username and password, {consequence}");
                 self.warn(Reason::JaasLoginUnusable, &key, &message);
             }
             return;
@@ -171,11 +175,12 @@ impl PropertyCheck<'_> {
             // Kafka's tools may have added the user to a running cluster.
             let exists =
                 self.cluster.is_formed() == Ok(true) || users.any(|one| one.name == user && one.mechanism == mechanism);
-            (!exists).then(|| format!("scramUsers does not have the JAAS line's user {user:?} with {mechanism}"))
+            (!exists)
+                .then(|| format!("scramUsers does not have the JAAS configuration's user {user:?} with {mechanism}"))
         } else {
             let may_match = |known: &str| known == password || known.contains("${") || password.contains("${");
             let is_accepted = !is_served || entry.option(&format!("user_{user}")).is_some_and(may_match);
-            (!is_accepted).then(|| format!("the JAAS line has no option user_{user} with its own password"))
+            (!is_accepted).then(|| format!("the JAAS configuration has no option user_{user} with its own password"))
         };
         if let Some(defect) = defect.filter(|_| !has_own_validator) {
             self.warn(Reason::JaasLoginUnusable, &key, &format!("{defect}, {consequence}"));

@@ -232,7 +232,7 @@ impl<'a> TokenListener<'a, '_> {
         };
 
         let message = format!(
-            "listener {} accepts unsigned OAUTHBEARER tokens, so anybody can log in as any user: set {want}",
+            "listener {} accepts unsigned OAUTHBEARER tokens, so anyone can log in as any user: set {want}",
             self.name
         );
         Some(property_warning(Reason::UnsignedTokensAccepted, &message))
@@ -263,7 +263,7 @@ impl<'a> TokenListener<'a, '_> {
             wants.push(format!("the class {BROKER_VALIDATOR}"));
         }
         if self.lacks_own_login() {
-            wants.push("the option unsecuredLoginStringClaim_sub=\"unused\" in its JAAS line".to_owned());
+            wants.push("the option unsecuredLoginStringClaim_sub=\"unused\" in its JAAS configuration".to_owned());
         }
         wants
     }

@@ -60,7 +60,10 @@ pub(crate) fn settings_findings(cluster: &Cluster, namespace: Option<&str>) -> V
     findings.extend(newer.map(|message| property_warning(Reason::KafkaNewerThanKraftlet, &message)));
     let agent_ports = [cluster.agent.port, cluster.agent.orders_port];
     for listener in cluster.listeners.iter().filter(|listener| agent_ports.contains(&listener.port)) {
-        let message = format!("listener {} uses port {}, which the agent also uses", listener.name, listener.port);
+        let message = format!(
+            "listener {} uses port {}, which the agent also uses: change one of the two ports",
+            listener.name, listener.port
+        );
         findings.push(property_warning(Reason::ListenerAddressShared, &message));
     }
     for user in cluster.super_users.iter().filter(|user| is_misspelt_principal(user)) {

@@ -234,7 +234,8 @@ impl SettingsValidator<'_> {
         let initial = &self.settings.quorum.initial_controllers;
         if self.settings.quorum.kind == QuorumKind::Static {
             if !initial.is_empty() {
-                let message = "a static quorum has no initial controllers; its voters are the pools' controllers";
+                let message = "a static quorum has no initial controllers; its voters are the pools' controllers, so \
+                               remove `initialControllers`";
                 self.add_finding(&["quorum", "initialControllers"], message);
             }
             return QuorumVoters::Static;

@@ -37,7 +37,7 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     let pods = Vec::from_iter(peers.iter().map(|(peer, _)| peer.pod.to_string())).join(" ");
     let message = format!(
         "the disk of {pods} was formatted for a new cluster after this node had written its records, and Kafka could \
-         elect the empty replicas on that disk; stop that node"
+         elect the empty replicas on that disk; stop {pods}"
     );
 
     let mut ways = Vec::new();
@@ -59,7 +59,8 @@ pub(crate) fn check_other_disks(inputs: &NodeInputs, wanted: &DesiredStorage) ->
     } else {
         let flag = inputs.namespace_flag();
         ways.push(format!(
-            "run `kubectl delete pod {pods}{flag}`; the new pod waits until the other nodes have its records"
+            "run `kubectl delete pod {pods}{flag}`; the new pod starts Kafka only after it has confirmed that other \
+             nodes have the records of its previous disk"
         ));
     }
     Err(CommandError::new(Exit::Retryable, Reason::EmptyDiskTakenForNew, message).with_notes(labelled(ways)))

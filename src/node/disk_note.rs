@@ -179,7 +179,7 @@ impl DroppedLogDir {
 
     pub fn refusal(&self, inputs: &NodeInputs, exit: Exit, risk: &str) -> CommandError {
         let message = format!(
-            "{}; another broker must be the leader of each partition that this broker had ({risk})",
+            "{}; before this broker starts, another broker must be the leader of each partition that it had ({risk})",
             self.subject
         );
         let accept = AcceptedLoss::instruction(&inputs.node.pod.to_string(), SystemTime::now());

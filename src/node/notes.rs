@@ -32,7 +32,10 @@ pub fn write_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> Opti
     }
     let note = DiskStep::replace(run_folder.join(name), format!("{cluster_id}\nversion=1\n"), NOTE_MODE);
     let cause = error_chain(&apply([&note]).err()?);
-    Some(Severity::Warning.label(format!("the next attempt of this pod may not repeat this refusal: {cause}")))
+    Some(
+        Severity::Warning
+            .label(format!("this refusal cannot be saved, so the next attempt of this pod may not repeat it: {cause}")),
+    )
 }
 
 pub fn has_note(run_folder: &Path, name: &str, cluster_id: &ClusterId) -> bool {

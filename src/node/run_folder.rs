@@ -13,7 +13,8 @@ use crate::program::{CommandError, Exit};
 /// Locks the run folder. Concurrent runs would overwrite each other's files.
 pub fn lock(run_folder: &Path) -> Result<Flock<File>, CommandError> {
     disk::lock_dir(run_folder)?.ok_or_else(|| {
-        let message = format!("another kraftlet process is using {}", run_folder.display());
+        let message =
+            format!("another kraftlet process is using {}; try again when it has exited", run_folder.display());
         CommandError::new(Exit::Retryable, Reason::RunFolderLocked, message)
     })
 }

@@ -145,7 +145,8 @@ fn check_anchor(anchor: &Certificate, issued: &Certificate) -> Result<(), Report
     }
     let subject = anchor.subject();
     if let Some(defect) = anchor.issuer_defect() {
-        let message = format!("trust anchor {subject:?} is not a CA: {defect}");
+        let message =
+            format!("trust anchor {subject:?} is not a CA: {defect}; use a CA certificate as the trust anchor");
         return Err(ReportedError::new(Reason::TrustAnchorInvalid, message));
     }
     let key_id = anchor.key_identifier();
@@ -241,7 +242,10 @@ mod tests {
     #[test]
     fn trust_anchor_of_version_3_must_be_a_ca() {
         let check = |root: TestCertificate, defect: &str| {
-            let want = format!("TrustAnchorInvalid: trust anchor \"CN=root\" is not a CA: {defect}");
+            let want = format!(
+                "TrustAnchorInvalid: trust anchor \"CN=root\" is not a CA: {defect}; use a CA certificate as the trust \
+                 anchor"
+            );
             assert_eq!(result(&leaf_of(&root), &[], &[&root]), want);
         };
         for is_ca in [IsCa::NoCa, IsCa::ExplicitNoCa] {

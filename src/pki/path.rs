@@ -219,7 +219,10 @@ fn check_anchor(anchor: &Certificate, below: &[&Certificate]) -> Result<(), Chai
     if !is_exempt && let Some(defect) = anchor.issuer_defect() {
         return Err(other(
             Reason::TrustAnchorInvalid,
-            format!("trust anchor {:?} is not a CA: {defect}", anchor.subject()),
+            format!(
+                "trust anchor {:?} is not a CA: {defect}; use a CA certificate as the trust anchor",
+                anchor.subject()
+            ),
         ));
     }
     check_names(anchor, below)

@@ -128,7 +128,9 @@ impl ControllerStatusEvaluator {
                 (ControllerStatus::NotAVoter, format!("{listed}; node {node_id} is an observer until it is added"))
             }
             (Some(_), false, _) => (ControllerStatus::Observer, format!("an observer {of}")),
-            (None, _, _) => (ControllerStatus::Unseen, format!("{listed}; node {node_id} is not even an observer")),
+            (None, _, _) => {
+                (ControllerStatus::Unseen, format!("{listed}; node {node_id} is neither a voter nor an observer"))
+            }
         }
     }
 }

@@ -170,8 +170,8 @@ impl PublishedSettings {
 
 /// The condition has no deadline: an unhealthy node would delay the restart that ends it.
 fn publish_missing_properties(context: &SidecarContext, is_missing: bool) {
-    let message = "the run folder has no server.properties, so Kafka cannot start; only `init` writes that folder, \
-        when a new pod starts";
+    let message = "the run folder has no server.properties, so Kafka cannot start; replace the pod, because only the \
+                   `init` of a new pod writes that folder";
     let condition = HealthCondition::without_deadline(Reason::PropertiesMissing, message, SystemTime::now());
     context.publisher.set_conditions("run folder", is_missing.then_some(condition));
 }

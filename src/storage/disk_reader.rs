@@ -303,7 +303,11 @@ fn check_temporary_file(path: &Path) -> Option<ReportedError> {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return None,
         Err(error) => format!("cannot be read: {error}"),
     };
-    Some(file_error(Reason::TemporaryFileBlocked, path, &format!("{found}; expected nothing at this path")))
+    Some(file_error(
+        Reason::TemporaryFileBlocked,
+        path,
+        &format!("{found}; remove it, because kraftlet needs this path for a temporary file"),
+    ))
 }
 
 #[allow(clippy::unnecessary_cast, reason = "the counters have other widths on other systems")]

@@ -169,8 +169,10 @@ fn evaluate_formed_cluster(
         }
         let voters: Vec<String> = info.voters.iter().map(|voter| voter.replica_id.to_string()).collect();
         let voters = voters.join(", ");
-        let message =
-            format!("leader {leader} reports the voters {voters}, expected this node among them, as in its settings");
+        let message = format!(
+            "leader {leader} reports the voters {voters}, which do not include this node, although its settings list \
+             it as a voter"
+        );
         return Err(StorageRefusal::new(Reason::EmptyDiskControllerNotVoter, message));
     }
     let epoch = info.leader_epoch;
@@ -191,8 +193,8 @@ fn evaluate_formed_cluster(
         return Ok(EmptyDiskStart::Verified(evidence));
     }
     let message = format!(
-        "{} of the {} other voters hold all records up to {position}, expected {}, so that no majority is possible \
-         without these records ({})",
+        "{} of the {} other voters hold all records up to {position}, but {} must hold them, so that every majority \
+         has these records ({})",
         holders.node_ids.len(),
         info.voters.len().saturating_sub(1),
         holders.needed,
@@ -469,8 +471,8 @@ mod tests {
             ),
             (
                 vec![quorum(7, Some(100), &[(2, 100, 0), (1, 0, 0), (3, 80, 0), (4, 100, 12_000), (5, 100, 0)])],
-                "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7, expected 3, \
-                 so that no majority is possible without these records (voter 3 has log end offset 80; voter 4 has not \
+                "2 of the 4 other voters hold all records up to high watermark 100 of leader 2 in epoch 7, but 3 must \
+                 hold them, so that every majority has these records (voter 3 has log end offset 80; voter 4 has not \
                  fetched since the first query)",
             ),
             (
@@ -480,7 +482,8 @@ mod tests {
             ),
             (
                 vec![quorum(7, Some(1), &[(2, 100, 0), (3, 0, 0)])],
-                "leader 2 reports the voters 2, 3, expected this node among them, as in its settings",
+                "leader 2 reports the voters 2, 3, which do not include this node, although its settings list it as a \
+                 voter",
             ),
         ] {
             assert_eq!(evaluate_controller_disk(&desired, &formed(), None, &responses).unwrap_err().to_string(), want);

@@ -24,7 +24,7 @@ pub(crate) fn check(folder: &Path, sizes: &BTreeMap<String, u64>) -> Vec<Storage
         let remedy = if first_segment.is_some_and(|name| base_offset(name) <= earlier_end) {
             format!("delete this file, as the log does not depend on it, or {REPLACE}")
         } else {
-            format!("the log lacks its records, so {REPLACE}")
+            format!("the log no longer has the records of this snapshot, so {REPLACE}")
         };
         remedies.push((newest.as_str(), remedy));
     }

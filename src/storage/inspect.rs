@@ -88,7 +88,10 @@ impl<'a> StorageCheck<'a> {
                 let (path, file) = (path.display(), file.display());
                 self.refuse(
                     Reason::LogDirNotADirectory,
-                    format!("log directory {path}: {file} is a file, expected a directory"),
+                    format!(
+                        "log directory {path}: {file} is a file, expected a directory; move the file away, or correct \
+                         the path in the settings"
+                    ),
                 );
             }
             // For example a volume that is not mounted, or a copied link.
@@ -159,16 +162,19 @@ impl<'a> StorageCheck<'a> {
         }
         if contents.has_lost_and_found {
             let found = format!(
-                "holds lost+found, so it is the root of a file system, and a broker accepts topic partitions only; for \
-                 a new cluster, use a subdirectory such as {}; for a cluster with data, add an init container that \
-                 runs rmdir on lost+found",
+                "holds lost+found, so it is the root of a file system, but a broker allows only partition directories \
+                 there; for a new cluster, use a subdirectory such as {}; for a cluster with data, add an init \
+                 container that runs rmdir on lost+found",
                 path.join("kafka").display()
             );
             self.refuse_dir(path, Reason::LogDirIsVolumeRoot, &found);
         }
         if !contents.foreign.is_empty() {
             let names = &contents.foreign;
-            let found = format!("holds {names}; a broker accepts topic partitions only, named <topic>-<n>");
+            let found = format!(
+                "holds {names}, but a broker allows only partition directories (<topic>-<n>) there; move the other \
+                 folders elsewhere"
+            );
             self.refuse_dir(path, Reason::LogDirContentUnexpected, &found);
         }
     }
@@ -198,8 +204,10 @@ impl<'a> StorageCheck<'a> {
         }
         // Kafka does not start with such an id.
         if let Some(id) = meta.directory_id.filter(|id| id.is_reserved()) {
-            let found =
-                format!("has directory.id {id}, which Kafka reserves; expected an id that is unique to this directory");
+            let found = format!(
+                "has directory.id {id}, which Kafka reserves; restore the previous directory.id from a backup, or \
+                 replace the disk"
+            );
             self.refuse_dir(path, Reason::DirectoryIdReserved, &found);
         }
         Some(meta)

@@ -164,7 +164,7 @@ fn formation_evidence(
         ),
         (ClusterFormation::Formed, _) => "the cluster is marked as formed".into(),
         (ClusterFormation::LeaderSeen, _) => {
-            "the cluster has formed, as another node showed to this pod earlier".into()
+            "the cluster has formed, as another node reported to this pod earlier".into()
         }
         (ClusterFormation::ControllerHasMetadata(node_id), _) => {
             format!("the cluster has formed, because controller {node_id} has committed metadata")

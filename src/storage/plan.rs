@@ -225,8 +225,10 @@ fn check_paths(check: &mut StorageCheck<'_>) {
             for (outer, inner) in [(&first.path, &second.path), (&second.path, &first.path)] {
                 if inner.starts_with(outer) && check.desired.is_read_by_log_manager(outer) {
                     let outer = outer.display();
-                    let found =
-                        format!("is inside log directory {outer}, where a broker accepts topic partitions only");
+                    let found = format!(
+                        "is inside log directory {outer}, which may contain only partition directories; move the inner \
+                         directory elsewhere, and correct the settings"
+                    );
                     check.refuse_dir(inner, Reason::LogDirNested, &found);
                 }
             }
@@ -311,8 +313,8 @@ fn check_directory_ids(check: &mut StorageCheck<'_>, log_dirs: &[InspectedLogDir
         if first != log_dir.dir.path {
             let (first, second) = (first.display(), log_dir.dir.path.display());
             let message = format!(
-                "log directories {first} and {second} have the same directory.id {id}, so one of them is a copy; \
-                 expected a unique id for each"
+                "log directories {first} and {second} have the same directory.id {id}, so one of them is a copy; find \
+                 out which, and remove it from storage.logDirs"
             );
             check.refuse(Reason::DirectoryIdDuplicate, message);
         }

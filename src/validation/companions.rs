@@ -84,8 +84,8 @@ pub fn check_followed_settings(request: &AdmissionRequest, stored: &Value) -> Re
         return check_advertised_port(request, stored);
     }
     let message = format!(
-        "{} {} would change for settings that ConfigMap {} does not have, and could close ports that the nodes use; \
-         apply it again when those settings are admitted",
+        "{} {} would be changed to match settings that ConfigMap {} does not have, and could close ports that the \
+         nodes use; apply it again when those settings are admitted",
         kind(request).unwrap_or_default(),
         object_name(&request.object),
         object_name(stored)

@@ -423,7 +423,12 @@ impl Webhook {
         tokio::spawn(async move {
             if let Err(error) = refused_scale_down::record(&api, &name, &refusal).await {
                 let reason = error.reason().name();
-                tracing::warn!(name, reason, "the status does not show the refusal: {}", error_chain(&error));
+                tracing::warn!(
+                    name,
+                    reason,
+                    "the refusal cannot be written to the StatefulSet's status: {}",
+                    error_chain(&error)
+                );
             }
         });
     }

@@ -427,9 +427,10 @@ fn scale_removes_only_drained_pods() {
 #[test]
 fn scale_ends_when_a_tool_undoes_it() {
     let scale = format!("{STATEFUL_SET}/scale");
-    for (replicas, path, want) in
-        [(1, CONFIG_MAP, "ConfigMap events has more replicas again"), (3, &scale, "it has 2 replicas, expected 3")]
-    {
+    for (replicas, path, want) in [
+        (1, CONFIG_MAP, "the replicas in ConfigMap events were raised again"),
+        (3, &scale, "it has 2 replicas, expected 3"),
+    ] {
         let (proxied, _) = cluster_to_scale(false);
         let in_git = proxied.objects.get(path).unwrap();
         let line = format!("scale sts/events --replicas {replicas} --timeout 1m");

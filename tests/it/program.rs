@@ -534,7 +534,7 @@ fn a_cluster_with_a_known_leader_is_not_new() {
     let id = settings.lines().find_map(|line| line.strip_prefix("clusterId: ")).unwrap();
     fs::create_dir_all(cluster.path("pods/demo-0/run")).unwrap();
     fs::write(cluster.path("pods/demo-0/run/leader-seen"), id.trim_matches('"')).unwrap();
-    let want = "another node showed to this pod earlier";
+    let want = "another node reported to this pod earlier";
     assert_exit(&cluster.init(&[POD_VARIABLE]), 1, &["[EmptyDiskLeaderMissing]", want]);
 }
 

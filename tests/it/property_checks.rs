@@ -174,7 +174,7 @@ fn nodes_that_would_be_denied_are_a_warning() {
     check(&format!("{without_certificates}authorizer: none\n"), "", &[]);
     check(&listeners("clientAuth: requested", "clientAuth: none"), "", &[]);
     let scram = listeners(&sasl("SCRAM-SHA-512"), TLS);
-    let no_login = ("warning", "JAAS line has no username and password");
+    let no_login = ("warning", "JAAS configuration has no username and password");
     check(&scram, "", &[no_login, ("warning", "set agent.sasl in the settings")]);
     check(&(scram + AGENT_LOGIN), "", &[no_login]);
     let plain = listeners(&sasl("PLAIN"), TLS) + AGENT_LOGIN;
@@ -353,7 +353,7 @@ fn unsigned_tokens_need_the_name_of_the_unsecured_handler() {
 
     let handler = format!("listener.name.client.{HANDLER}=@.OAuthBearerValidatorCallbackHandler\n");
     for lines in [handler, format!("{KEYS}{CLAIMS}sasl.oauthbearer.jwt.validator.class=@.DefaultJwtValidator")] {
-        assert_exit(&restart_with(&cluster, &lines), 64, &["anybody can log in", "[UnsignedTokensAccepted]"]);
+        assert_exit(&restart_with(&cluster, &lines), 64, &["anyone can log in", "[UnsignedTokensAccepted]"]);
     }
 
     cluster.edit("formed: true", "formed: false");

@@ -77,7 +77,7 @@ fn lost_disk_is_deleted_only_after_a_confirmation() {
     let proxied = with_silent_machine();
     proxied.objects.remove(MACHINE);
     let want = "\
-events-1 (node 1, combined) was on worker-1, which is lost
+events-1 (node 1, combined) was on worker-1, a machine that is deleted or out of service
 
 DISK           ID        STATE               PLAN
 data-events-1  3f2a91c2  lost with worker-1  delete

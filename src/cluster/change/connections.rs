@@ -134,7 +134,9 @@ pub(super) fn host_names(update: SettingsUpdate<'_>) -> Vec<Finding> {
     let Some(keys) = keys else { return Vec::new() };
     let mut findings = update.obstacles(|connection| {
         let host = uncertified_host(connection, namespace)?;
-        let problem = format!("{keys}: some nodes would connect to {host}, which is not in that node's certificate");
+        let problem = format!(
+            "{keys}: some nodes would connect to {host}, a name that is not in the certificate of the target node"
+        );
         let stages = "1. add the old and the new name to `names` of the certificate, as templates; 2. make this change, \
                       while both names resolve; 3. remove them from `names`";
         Some(needs_stages(&problem, stages))

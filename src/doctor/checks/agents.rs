@@ -151,7 +151,8 @@ fn evaluate_agent(report: &AgentReport, now: SystemTime) -> Vec<DoctorFinding> {
         findings.push(agent.critical(Reason::AgentNodeIdMismatch, cause).with_next(NextCommand::Explain));
     }
     if snapshot.agent.version.as_str() != VERSION {
-        let cause = format!("the agent is kraftlet {}, but this command is kraftlet {VERSION}", snapshot.agent.version);
+        let cause =
+            format!("the agent runs kraftlet {}, but this command is from kraftlet {VERSION}", snapshot.agent.version);
         findings.push(agent.warning(Reason::AgentVersionMismatch, cause).with_next(NextCommand::Status));
     }
     if let Err(error @ AgentError::Refused { status: 503, .. }) = &report.liveness {

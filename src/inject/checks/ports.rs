@@ -18,7 +18,7 @@ pub(super) fn warnings(pod: &Value, kafka: &KafkaContainer<'_>, pool: &Pool, clu
 
     let warning = |(port, owner): (u16, String)| {
         let (_, user) = used.iter().find(|(used, _)| *used == u64::from(port))?;
-        Some(format!("{user} uses port {port}, which {owner} needs; change the port there, or in the settings"))
+        Some(format!("{user} uses port {port}, which {owner} needs; change one of the two ports"))
     };
     of_listeners.chain(of_agent).filter_map(warning).collect()
 }

@@ -537,7 +537,7 @@ impl KafkaConnection {
 
     async fn require_common_version(&mut self, api: KafkaApi) -> Result<KafkaApi, ConnectionError> {
         self.common_version(api).await?.ok_or_else(|| {
-            let want = "expected a listener of a node with the right role, in KRaft mode";
+            let want = "so it may not be a listener of a KRaft node with the right role";
             self.peer_error(Reason::PeerResponseInvalid, format!("does not support {}, {want}", api.name))
         })
     }

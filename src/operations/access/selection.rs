@@ -135,8 +135,8 @@ impl ClusterAccess {
         if entries.is_empty() {
             let message = match target {
                 RevocationTarget::Subject(name) if !name.as_str().contains('=') => format!(
-                    "no node reports such a certificate: if {name} is a SASL user, empty its key in the users' \
-                     Secret and remove its ACLs; for a certificate, expected a principal such as User:CN={name}"
+                    "no node reports such a certificate: if {name} is a SASL user, empty its key in the users' Secret \
+                     and remove its ACLs; for a certificate, specify a principal such as User:CN={name}"
                 ),
                 _ => "no node reports such a certificate: specify it with --serial or --file".to_owned(),
             };

@@ -83,11 +83,11 @@ fn replace_start(
     let mut container = kafka.container.as_object().cloned().unwrap_or_default();
     let removed: Vec<&str> = REPLACED_FIELDS.into_iter().filter(|field| container.remove(*field).is_some()).collect();
     if !removed.is_empty() {
-        changes.push(format!("container {} loses its {}", kafka.name, removed.join(", ")));
+        changes.push(format!("in container {}, these fields are removed: {}", kafka.name, removed.join(", ")));
     }
     let variables = replaced_variables(kafka, settings, cluster);
     if !variables.is_empty() {
-        changes.push(format!("container {} loses the variables {}", kafka.name, variables.join(", ")));
+        changes.push(format!("in container {}, these variables are removed: {}", kafka.name, variables.join(", ")));
         let kept =
             kafka.list("env").iter().filter(|one| text(one, "name").is_none_or(|name| !variables.contains(&name)));
         container.insert("env".to_owned(), kept.cloned().collect());

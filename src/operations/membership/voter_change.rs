@@ -225,7 +225,7 @@ impl<'a> ObservedReplicas<'a> {
             return Err(format!("voter {} is not in the settings, but is the leader; {next}", self.leader.replica_id));
         }
         Err(format!(
-            "{alive} of {voters} voters would be alive after the next change, expected at least {needed}; not alive: \
+            "{alive} of {voters} voters would be alive after the next change, but {needed} are needed; not alive: \
              {dead}"
         ))
     }
@@ -322,19 +322,19 @@ mod tests {
                 "4 1 2 3x",
                 "",
                 "1 2 3",
-                "2 of 3 voters would be alive after the next change, expected at least 3; not alive: 3",
+                "2 of 3 voters would be alive after the next change, but 3 are needed; not alive: 3",
             ),
             (
                 "1 2 3x 4x 5",
                 "",
                 "1 2 3 4",
-                "2 of 4 voters would be alive after the next change, expected at least 3; not alive: 3, 4",
+                "2 of 4 voters would be alive after the next change, but 3 are needed; not alive: 3, 4",
             ),
             (
                 "1 2x 3x",
                 "4",
                 "1 2 3 4",
-                "2 of 4 voters would be alive after the next change, expected at least 3; not alive: 2, 3",
+                "2 of 4 voters would be alive after the next change, but 3 are needed; not alive: 2, 3",
             ),
             // Other controllers: the present ones stay until those are voters.
             ("1 2 3", "4 5 6", "4 5 6", "add 4"),

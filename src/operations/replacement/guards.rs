@@ -131,7 +131,8 @@ fn check_holders(
         return Ok(());
     }
     Err(obstacle(format!(
-        "without {}, only {count} of the voters {} have all metadata and keep their disks, expected at least {needed}",
+        "without {}, only {count} of the voters {} have all metadata and keep their disks, but a majority of {needed} \
+         is needed",
         node.pod,
         join_ids(voters)
     )))

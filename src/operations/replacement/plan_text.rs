@@ -22,7 +22,9 @@ pub(super) fn describe_pod(ReplacementObservation { node, pod, copies, .. }: &Re
     let is_silent = copies.as_ref().is_ok_and(|report| !report.metadata.is_node_fetching);
     let state = match pod {
         None => "has no pod".to_owned(),
-        Some(NodePod { machine: Some((name, MachinePower::Off)), .. }) => format!("was on {name}, which is lost"),
+        Some(NodePod { machine: Some((name, MachinePower::Off)), .. }) => {
+            format!("was on {name}, a machine that is deleted or out of service")
+        }
         Some(NodePod { machine: Some((name, MachinePower::Unknown)), .. }) => {
             format!("is on {name}, which is not ready")
         }

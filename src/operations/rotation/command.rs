@@ -116,7 +116,7 @@ pub(crate) fn run(cluster: &ClusterArgs, args: &KubectlRotateCaArgs) -> Result<(
             return error;
         }
         let note = if args.lock_out.iter().any(|name| name == ALL_CLIENTS) {
-            "Run the command again. Until it has succeeded, the nodes may trust a key that existed before."
+            "Run the command again. Until it has succeeded, the nodes may still trust an old CA key."
         } else {
             "Run the command again to continue. Otherwise the signer continues automatically; kubectl kraftlet \
              status shows when."
@@ -347,7 +347,7 @@ impl Rotation<'_> {
             return Ok(());
         }
 
-        let message = "the last change to your Secret kept the CA's key, so none of its certificates is locked out";
+        let message = "the last change to your Secret kept the CA's key, so all certificates that it issued stay valid";
         if self.args.lock_out.is_empty() {
             self.progress.print(message);
             return Ok(());

@@ -69,8 +69,9 @@ impl<'a> CaSecrets<'a> {
 
         let imported = self.import(&secret, name).await?;
         if let Ok(Some(_)) = imported {
-            let unread =
-                format!("the signer has not imported Secret {name}; kubectl kraftlet check shows whether it runs");
+            let unread = format!(
+                "the signer has not imported Secret {name}; kubectl kraftlet check shows whether the signer is running"
+            );
             return Err(issuer.input_refusal.unwrap_or(unread).into());
         }
 

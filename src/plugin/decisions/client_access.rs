@@ -24,7 +24,7 @@ pub(crate) fn certificate_listener(cluster: &Cluster) -> Result<&Listener, Repor
             |one: &Listener| format!("{} ({}, clientAuth: {})", one.name, one.security_protocol, one.client_auth);
         let found = Vec::from_iter(for_clients().map(describe)).join(", ");
         let name = &cluster.name;
-        let want = "expected a listener with TLS and clientAuth: required";
+        let want = "add a listener with TLS and clientAuth: required";
         let message = format!("cluster {name} has these listeners for clients: {found:?}; {want}");
         ReportedError::new(Reason::ClientCertificatesIgnored, message)
     })
@@ -209,7 +209,7 @@ mod tests {
             (", clientAuth: none", "CLIENT (SSL, clientAuth: none)"),
         ] {
             let error = certificate_listener(&cluster(listener, "")).unwrap_err();
-            let want = "expected a listener with TLS and clientAuth: required";
+            let want = "add a listener with TLS and clientAuth: required";
             let want = format!("cluster events has these listeners for clients: {found:?}; {want}");
             assert_eq!((error.reason().name(), error.to_string()), ("ClientCertificatesIgnored", want));
         }

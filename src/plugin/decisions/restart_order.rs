@@ -62,8 +62,8 @@ pub(crate) fn check_not_held(pod: &ClusterPod) -> Result<(), String> {
     }
     let (name, state) = (pod.name(), pod.status.not_running_reason());
     Err(format!(
-        "init is blocking the start of {name}, and a new pod would lose the reason: {state}; see the log of its \
-         container {INIT_CONTAINER} for the next step"
+        "init is blocking the start of {name}, and replacing the pod would discard the reason: {state}; see the log of \
+         its container {INIT_CONTAINER} for the next step"
     ))
 }
 

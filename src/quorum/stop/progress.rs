@@ -100,7 +100,7 @@ impl<'a> ReplicaProgress<'a> {
                 let is_of_leader = of_partition.len() > 1 || waiting_for.get(&leader).is_some_and(|all| all.len() > 1);
                 let brokers = if is_of_leader { (leader, *follower) } else { (*follower, leader) };
                 let doubt =
-                    if !is_of_leader && partition.in_sync.len() == 2 { "; either may be the cause" } else { "" };
+                    if !is_of_leader && partition.in_sync.len() == 2 { "; either broker may be the cause" } else { "" };
                 stalls.entry(brokers).or_insert_with(|| {
                     format!("broker {follower} does not copy {partition} from broker {leader} (lag {lag}){doubt}")
                 });

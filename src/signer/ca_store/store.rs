@@ -232,7 +232,7 @@ impl CaStore {
         let _lock = self.lock_owner(owner).await;
         self.find(owner).await?.map(drop).ok_or_else(|| {
             let message =
-                format!("the signer has no CA {owner}, expected a cluster that gets its certificates from the signer");
+                format!("the signer has no CA {owner}: specify a cluster that gets its certificates from the signer");
             SignerRefusal::new(RefusalKind::Misconfigured, Reason::CaSecretMissing, message)
         })
     }

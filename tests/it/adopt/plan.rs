@@ -82,7 +82,10 @@ fn secret_file(plan: &AdoptionPlan, key: &str) -> String {
 
 #[test]
 fn hand_made_cluster_keeps_its_ids_names_and_defaults() {
-    let changes = ["container kafka loses its command, args, readinessProbe", "+ offsets.topic.replication.factor=3"];
+    let changes = [
+        "in container kafka, these fields are removed: command, args, readinessProbe",
+        "+ offsets.topic.replication.factor=3",
+    ];
     let plan = check(&running(&[RunningSet::hand_made()]), &changes);
     let want = format!(
         r#"apiVersion: kraftlet.dev/v1
@@ -128,7 +131,8 @@ fn passwords_of_bitnami_go_only_to_the_secret() {
         "sasl: {mechanism: PLAIN, username: user1, passwordFile: /etc/kraftlet/adopted/agent-password}",
         "for: [controllers], securityProtocol: SASL_PLAINTEXT, saslMechanisms: [PLAIN]}",
         "for: [clients], securityProtocol: SASL_PLAINTEXT, saslMechanisms: [PLAIN, SCRAM-SHA-256]}",
-        "loses the variables KAFKA_CFG_PROCESS_ROLES, KAFKA_INITIAL_CONTROLLERS_FILE, KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS",
+        "these variables are removed: KAFKA_CFG_PROCESS_ROLES, KAFKA_INITIAL_CONTROLLERS_FILE, \
+         KAFKA_KRAFT_BOOTSTRAP_SCRAM_USERS",
         "has the property some.plugin.login",
         "helm upgrade would undo",
     ];
@@ -346,6 +350,6 @@ fn what_only_the_entry_point_has_set_up_is_named() {
         let process = format!("/\0java\0{option}\0kafka.Kafka\0server.properties\0");
         let printed = printed(&check(&running_as(process.as_bytes(), &[set]), want.as_slice()));
         assert_eq!(printed.matches("Kafka in events will").count(), usize::from(want.is_some()), "{printed}");
-        assert!(!printed.contains("loses the variables KAFKA_LOG4J"), "{printed}");
+        assert!(!printed.contains("these variables are removed: KAFKA_LOG4J"), "{printed}");
     }
 }

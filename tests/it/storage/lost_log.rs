@@ -120,7 +120,7 @@ fn empty_file_is_named_with_its_remedy() {
         ("quorum-state", vec![WHOLE_LOG], Some("delete this file")),
         (NEWEST, vec![WHOLE_LOG], Some("delete this file")),
         (NEWEST, vec![LATER_LOG, OLDER], Some("delete this file")),
-        (NEWEST, vec![LATER_LOG], Some("the log lacks its records, so replace the disk")),
+        (NEWEST, vec![LATER_LOG], Some("the log no longer has the records of this snapshot, so replace the disk")),
         (OLDER, vec![LATER_LOG, NEWEST], None),
     ] {
         let root = quick_tempdir();

@@ -75,8 +75,8 @@ fn log_dir_with_another_identity_is_refused() {
         |root, _| meta(root, "data-1", &format!("{MATCHING_META_PROPERTIES}directory.id=AAAAAAAAAAAAAAAAAAAAAQ\n")),
         &[(
             "DirectoryIdReserved",
-            "log directory <root>/data-1 has directory.id AAAAAAAAAAAAAAAAAAAAAQ, which Kafka reserves; expected an id \
-             that is unique to this directory",
+            "log directory <root>/data-1 has directory.id AAAAAAAAAAAAAAAAAAAAAQ, which Kafka reserves; restore the \
+             previous directory.id from a backup, or replace the disk",
         )],
     );
     check(
@@ -87,7 +87,7 @@ fn log_dir_with_another_identity_is_refused() {
         &[(
             "DirectoryIdDuplicate",
             "log directories <root>/data-0 and <root>/data-1 have the same directory.id AQEBAQEBAQEBAQEBAQEBAQ, so one \
-             of them is a copy; expected a unique id for each",
+             of them is a copy; find out which, and remove it from storage.logDirs",
         )],
     );
 }
@@ -210,14 +210,22 @@ fn unreadable_meta_properties_is_refused() {
 fn log_dir_that_is_not_a_separate_directory_is_refused() {
     check(
         |root, _| write_file(root.join("data-1"), b""),
-        &[("LogDirNotADirectory", "log directory <root>/data-1: <root>/data-1 is a file, expected a directory")],
+        &[(
+            "LogDirNotADirectory",
+            "log directory <root>/data-1: <root>/data-1 is a file, expected a directory; move the file away, or \
+             correct the path in the settings",
+        )],
     );
     check(
         |root, wanted| {
             write_file(root.join("data-1"), b"");
             wanted.log_dirs[1] = root.join("data-1/kafka");
         },
-        &[("LogDirNotADirectory", "log directory <root>/data-1/kafka: <root>/data-1 is a file, expected a directory")],
+        &[(
+            "LogDirNotADirectory",
+            "log directory <root>/data-1/kafka: <root>/data-1 is a file, expected a directory; move the file away, or \
+             correct the path in the settings",
+        )],
     );
     check(
         |root, _| symlink("not-mounted", root.join("data-1")).unwrap(),
@@ -247,8 +255,8 @@ fn log_dir_that_is_not_a_separate_directory_is_refused() {
         |root, wanted| wanted.log_dirs[1] = root.join("data-0/more"),
         &[(
             "LogDirNested",
-            "log directory <root>/data-0/more is inside log directory <root>/data-0, where a broker accepts topic \
-             partitions only",
+            "log directory <root>/data-0/more is inside log directory <root>/data-0, which may contain only partition \
+             directories; move the inner directory elsewhere, and correct the settings",
         )],
     );
 }
@@ -260,9 +268,9 @@ fn foreign_entries_are_refused_for_brokers_only() {
         |root, _| volume_root(root),
         &[(
             "LogDirIsVolumeRoot",
-            "log directory <root>/data-1 holds lost+found, so it is the root of a file system, and a broker accepts \
-             topic partitions only; for a new cluster, use a subdirectory such as <root>/data-1/kafka; for a cluster \
-             with data, add an init container that runs rmdir on lost+found",
+            "log directory <root>/data-1 holds lost+found, so it is the root of a file system, but a broker allows \
+             only partition directories there; for a new cluster, use a subdirectory such as <root>/data-1/kafka; for \
+             a cluster with data, add an init container that runs rmdir on lost+found",
         )],
     );
     // It is found after any number of other entries.
@@ -276,14 +284,14 @@ fn foreign_entries_are_refused_for_brokers_only() {
         &[
             (
                 "LogDirIsVolumeRoot",
-                "log directory <root>/data-1 holds lost+found, so it is the root of a file system, and a broker \
-                 accepts topic partitions only; for a new cluster, use a subdirectory such as <root>/data-1/kafka; for \
-                 a cluster with data, add an init container that runs rmdir on lost+found",
+                "log directory <root>/data-1 holds lost+found, so it is the root of a file system, but a broker allows \
+                 only partition directories there; for a new cluster, use a subdirectory such as <root>/data-1/kafka; \
+                 for a cluster with data, add an init container that runs rmdir on lost+found",
             ),
             (
                 "LogDirContentUnexpected",
-                "log directory <root>/data-1 holds a, b, c, d, e and 1 more; a broker accepts topic partitions only, \
-                 named <topic>-<n>",
+                "log directory <root>/data-1 holds a, b, c, d, e and 1 more, but a broker allows only partition \
+                 directories (<topic>-<n>) there; move the other folders elsewhere",
             ),
         ],
     );
@@ -295,7 +303,8 @@ fn foreign_entries_are_refused_for_brokers_only() {
         },
         &[(
             "LogDirContentUnexpected",
-            "log directory <root>/data-0 holds metadata; a broker accepts topic partitions only, named <topic>-<n>",
+            "log directory <root>/data-0 holds metadata, but a broker allows only partition directories (<topic>-<n>) \
+             there; move the other folders elsewhere",
         )],
     );
     let root = tempfile::tempdir().unwrap();
@@ -393,7 +402,8 @@ fn unusable_checkpoints_are_refused() {
         },
         &[(
             "TemporaryFileBlocked",
-            "<root>/data-0/meta.properties.tmp is a symbolic link; expected nothing at this path",
+            "<root>/data-0/meta.properties.tmp is a symbolic link; remove it, because kraftlet needs this path for a \
+             temporary file",
         )],
     );
 }

@@ -47,7 +47,8 @@ fn check_engine_runs(run_folder: &Path) -> Result<(), ReportedError> {
         // A time in the future means that the clock was set back.
         Ok(written_at) if written_at.elapsed().unwrap_or_else(|ahead| ahead.duration()) <= MAX_AGE => Ok(()),
         Ok(_) | Err(_) => {
-            let message = "Kafka is not running, or its SSL engine has not reported for 30 s";
+            let message = "Kafka is not running, or its SSL engine has not reported for 30 s; wait until Kafka has \
+                           started, or check its log";
             Err(ReportedError::retryable(Reason::EngineReportMissing, message))
         }
     }

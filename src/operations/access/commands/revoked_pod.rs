@@ -59,7 +59,7 @@ pub(crate) async fn observe(
 /// The error is why other pods may use them too.
 fn own_addresses(pod: &Value) -> Result<Vec<IpAddr>, &'static str> {
     if pod.pointer("/spec/hostNetwork") == Some(&Value::Bool(true)) {
-        return Err("shares the address of its machine");
+        return Err("uses hostNetwork, so its IP address does not identify it");
     }
     if matches!(pod.pointer("/status/phase").and_then(Value::as_str), Some("Succeeded" | "Failed")) {
         return Err("has terminated, and another pod may have its address");

@@ -85,7 +85,7 @@ pub(crate) async fn run(context: Rc<SidecarContext>, mut orders: mpsc::Receiver<
             progress.report(
                 OrderState::Refused,
                 Reason::RebalanceBlocked,
-                "the node is not a broker, or runs in attach mode",
+                "the node is not a broker, or runs in attach mode; select a broker that kraftlet configures",
             );
         }
         return pending().await;

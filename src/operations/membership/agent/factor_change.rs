@@ -51,7 +51,8 @@ impl ReplicaMover {
         let racks = racks(&self.context, &listed)?;
         if factor > racks.len() {
             return Err(FactorError::Refused(format!(
-                "{factor} replicas need more than the {} brokers that the cluster has",
+                "{factor} replicas need more than the {} brokers that the cluster has: add brokers, or lower \
+                 replicationFactor",
                 racks.len()
             )));
         }

@@ -115,8 +115,8 @@ async fn unblock(context: &SidecarContext, leader: &Endpoint) -> Result<OrderRes
     Ok(if !are_stopped {
         blocked(message)
     } else if message.is_empty() {
-        let message =
-            "no removed controller is left to release; one that has run in the last ten seconds does not count";
+        let message = "no removed controller is left to release; a controller that has run in the last ten seconds \
+                       does not count as removed";
         (OrderState::Done, Reason::RegistrationsUnchanged, message.to_owned())
     } else {
         (OrderState::Done, Reason::RegistrationsReleased, message)

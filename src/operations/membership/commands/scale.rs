@@ -188,7 +188,9 @@ impl PoolScaling {
         let Ok(stored) = read_settings(&self.session).await else { return Ok(()) };
         let pool = stored.cluster.pools.iter().find(|pool| pool.stateful_set == self.pool.stateful_set);
         if pool.is_some_and(|pool| pool.ordinals().len() > self.replicas as usize) {
-            return Err(self.progress.change_undone(&format!("ConfigMap {} has more replicas again", stored.name)));
+            return Err(self
+                .progress
+                .change_undone(&format!("the replicas in ConfigMap {} were raised again", stored.name)));
         }
         Ok(())
     }

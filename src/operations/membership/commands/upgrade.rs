@@ -92,7 +92,7 @@ async fn check_healthy(session: &ClusterSession, wanted: Duration) -> Result<(),
         let found = status.as_ref().map(healthy_for).unwrap_or_default();
         if found < wanted {
             let message = format!(
-                "{pod} has been healthy for {}, expected at least {} (--healthy-for)",
+                "{pod} has been healthy for {}, but --healthy-for requires {}: wait, and run the command again",
                 span(found),
                 span(wanted)
             );
