@@ -352,12 +352,15 @@ fn unknown_init_container_on_the_disk_is_refused() {
         "grep version /disk/log/meta.properties > /tmp/version",
         "out=$(wipe /disk)",
         "wipe",
+        "echo $(id -u; rm -r /disk/log)",
+        "env A=1 rm -r /disk/log",
     ] {
         assert_refused(&former(command), &["the init container first may change files on Kafka's disk", "Take it out"]);
     }
     for command in [
         "chown -R 1000:1000 /disk; mkdir -p /disk/log && chmod 700 /disk/log",
         "D=/disk; rm -rf $D/lost+found/; echo done",
+        "umask 002; rm -rf /disk/lost+found || :; /usr/bin/env chown 1 /disk",
         "set -o pipefail; for d in a b; do mkdir -p /disk/$d; done",
         "cd /disk && rm -rf lost+found 2>/dev/null || true; chown -R $(id -u) /disk",
     ] {
@@ -365,6 +368,14 @@ fn unknown_init_container_on_the_disk_is_refused() {
         assert_eq!(converted.pod()["spec"]["initContainers"][0]["name"], "first");
         assert!(!converted.notes.contains("container first"), "{}", converted.notes);
     }
+    let only_flags = former("a").replace(r#""command":["sh","-c","a"]"#, r#""args":["--wipe","dir=/disk"]"#);
+    assert_refused(&only_flags, &["the init container first may change files on Kafka's disk"]);
+
+    let writer = former("chown 1 /disk; echo log.retention.hours=720 > /shared/server.properties");
+    assert_refused(&writer, &["keep it in the input, but without that mount"]);
+    let advised = writer.replace(r#"{"name":"data","mountPath":"/disk"}"#, "");
+    assert_eq!(convert(&advised, &[]).settings()["properties"]["all"]["log.retention.hours"], "720");
+
     let read_only = former("wipe /disk").replace(r#""mountPath":"/disk""#, r#""mountPath":"/disk","readOnly":true"#);
     convert(&read_only, &[]).assert_notes(&["the init container first is kept"]);
 }
@@ -394,7 +405,9 @@ fn removed_script_has_a_warning_only_for_what_is_lost() {
 #[test]
 fn variables_that_only_served_the_script_go_with_it() {
     let script = "echo \"min.insync.replicas=$KAFKA_MIN_ISR\nlog.cleanup.policy=${POLICY:-delete}\" > f; kafka-server-start.sh f";
-    let former = with_variable(&with_variable(&with_files(script, &[]), "KAFKA_MIN_ISR", "2"), "POLICY", "");
+    let former = with_variable(&with_files(script, &[]), "KAFKA_MIN_ISR", "2");
+    assert_refused(&with_variable(&former, "POLICY", ""), &["KAFKA_LOG_CLEANUP_POLICY"]);
+    let former = with_variable(&former, "POLICY", "delete");
 
     let converted = convert(&former, &[]);
 
@@ -403,6 +416,13 @@ fn variables_that_only_served_the_script_go_with_it() {
         json!({"log.cleanup.policy": "delete", "min.insync.replicas": "2"})
     );
     assert!(!converted.kafka().to_string().contains("KAFKA_MIN_ISR"));
+}
+
+#[test]
+fn retention_in_a_variable_that_a_script_extends_is_kept() {
+    let script = "EXTRA=\"$EXTRA --override node.id=1\"; kafka-server-start.sh f $EXTRA";
+    let former = with_variable(&with_files(script, &[]), "EXTRA", "--override log.retention.hours=720");
+    assert_eq!(convert(&former, &[]).settings()["properties"]["all"]["log.retention.hours"], "720");
 }
 
 #[test]

@@ -16,9 +16,9 @@ use crate::operations::conversion::disks::PodDisks;
 use crate::operations::conversion::file_objects::{CONFIG_MAP, FileObjects, MissingSource};
 use crate::operations::conversion::former_config::{FormerConfig, known_profile};
 use crate::operations::conversion::properties::{FormerProperties, PropertyChoice};
-use crate::operations::conversion::script_steps;
 use crate::operations::conversion::scripts::is_in_key;
 use crate::operations::conversion::statements::{inputs_of_kafka, is_for_other_program};
+use crate::operations::conversion::{script_steps, statements};
 
 /// What the flags add to the manifests.
 #[derive(Debug)]
@@ -184,11 +184,16 @@ fn unknown_disk_users(pod: &Value, config: &FormerConfig, disks: &PodDisks<'_>) 
     all.filter_map(|(container, scripts)| {
         let name = text(container, "name").unwrap_or_default();
         let stays = !scripts.formats_storage;
+        // Without the container, the conversion would not see these properties.
+        let advice = if scripts.property_files.is_empty() && statements::of_scripts(scripts).is_empty() {
+            "Take it out of the input. Add it to the result"
+        } else {
+            "It also sets Kafka's properties, so keep it in the input, but without that mount. Add the mount to the result"
+        };
         (stays && disks.is_writable_by(container) && !script_steps::is_harmless(scripts)).then(|| {
             format!(
-                "the init container {name} may change files on Kafka's disk at each start. Take it out of the input, and \
-                 set any Kafka properties that it writes as variables of Kafka's container. Add it to the result only \
-                 if it deletes none of Kafka's files: the cluster id is new"
+                "the init container {name} may change files on Kafka's disk at each start. {advice} only if it deletes \
+                 none of Kafka's files, although the cluster id is new"
             )
         })
     })

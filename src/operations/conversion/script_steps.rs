@@ -15,10 +15,11 @@ const ROUTINE_PROGRAMS: &str = ": [ [[ awk basename break case cat cd chgrp chmo
     unset wait wc xargs";
 
 /// These change the content of no file, and remove at most an empty folder.
-const HARMLESS_PROGRAMS: [&str; 16] = [
-    "[", "[[", "cd", "chgrp", "chmod", "chown", "echo", "exit", "for", "id", "ls", "mkdir", "rmdir", "set", "test",
-    "true",
-];
+const HARMLESS_PROGRAMS: &str =
+    ": [ [[ cd chgrp chmod chown df echo exit export for id ls mkdir printf rmdir set sleep test true umask";
+
+/// These run the program or script that follows them.
+const SHELLS: [&str; 6] = ["ash", "bash", "env", "exec", "pipefail", "sh"];
 
 /// The programs that the scripts run, apart from routine ones, Kafka, and their own functions and files.
 pub(super) fn other_programs(scripts: &ContainerScripts) -> BTreeSet<&str> {
@@ -60,28 +61,30 @@ pub(super) fn other_exports(scripts: &ContainerScripts, is_needed: impl Fn(&str)
 
 /// Whether the scripts only prepare folders, or remove `lost+found`. An image's own entry point is unknown.
 pub(super) fn is_harmless(scripts: &ContainerScripts) -> bool {
-    let has_substitution = |word: &String| word.replace("$(id ", "").replace('`', "$(").contains("$(");
+    let has_substitution =
+        |word: &String| word.replace("$(id -u)", "").replace("$(id -g)", "").replace('`', "$(").contains("$(");
     let is_plain = |command: &ShellCommand| {
         command.target.is_none()
             && command.document.is_empty()
             && !command.words.iter().any(has_substitution)
             && runs_harmless_program(command, &scripts.run_files)
     };
-    scripts.words().next().is_some() && scripts.commands.iter().filter(|command| !command.is_data).all(is_plain)
+    let mut commands = scripts.commands.iter().filter(|command| !command.is_data);
+    commands.clone().any(|command| !command.program().is_empty()) && commands.all(is_plain)
 }
 
 /// The commands of the `run_files`, and of a script after `sh -c`, are judged by themselves.
 fn runs_harmless_program(command: &ShellCommand, run_files: &[String]) -> bool {
     let after_assignments = command.words.iter().map(String::as_str).skip_while(|word| word.contains('='));
     let (flags, words): (Vec<&str>, Vec<&str>) = after_assignments.partition(|word| word.starts_with('-'));
-    let mut rest = words.iter().skip_while(|word| ["exec", "sh", "bash", "pipefail"].contains(&file_name(word)));
+    let mut rest = words.iter().skip_while(|word| SHELLS.contains(&file_name(word)));
     let Some(program) = rest.next() else {
         // Without `-c`, a shell reads its commands from a pipe.
         return words.is_empty() || flags.iter().any(|flag| flag.contains('c') && !flag.starts_with("--"));
     };
     match file_name(program) {
         "rm" => rest.all(|path| file_name(path.trim_end_matches(['/', '*'])) == "lost+found"),
-        name => HARMLESS_PROGRAMS.contains(&name) || run_files.iter().any(|file| file == name),
+        name => HARMLESS_PROGRAMS.split(' ').chain(run_files.iter().map(String::as_str)).any(|known| known == name),
     }
 }
 

@@ -25,6 +25,10 @@ impl ScriptValues {
         }
     }
 
+    pub(super) fn is_known(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     /// Replaces the references to the known variables.
     pub(super) fn expand(&self, text: &str) -> String {
         let mut expanded = text.split('$').next().unwrap_or_default().to_owned();

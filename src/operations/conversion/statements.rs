@@ -112,10 +112,9 @@ pub(super) fn of_scripts(scripts: &ContainerScripts) -> Vec<PropertyStatement> {
         }
     }
 
-    // A variable may have whole lines or arguments. The commands have those that are literal.
+    // A variable may have whole lines or arguments. The commands have those that are known.
     for variable in scripts.variables.values() {
-        let is_expanded = |value: &&str| scripts.referenced.contains(&variable.name) && is_literal(value);
-        if variable.public_value().filter(is_expanded).is_none() {
+        if !scripts.referenced.contains(&variable.name) || !scripts.values.is_known(&variable.name) {
             let command = &ShellCommand { is_secret: variable.is_secret, ..ShellCommand::default() };
             let lines = variable.value.as_deref().filter(|value| value.contains('=')).unwrap_or_default();
             CommandStatements { command, statements: &mut statements }.add_mentions(lines);
