@@ -84,7 +84,8 @@ impl RefusedStart<'_> {
             Reason::EmptyDiskPartitionsAtRisk => {
                 let election = format!(
                     "if the disk is lost, and partitions have no leader although all other brokers are running, elect \
-                     their most complete replicas with `{}`. Records that only the lost disk had are then gone",
+                     their most complete replicas with `{}`. Records that only the lost disk had are then gone. If a partition has no \
+                     replica left, see docs/reference/repairs.md#if-the-last-replica-in-sync-is-lost",
                     self.recovery_command()
                 );
                 [election].into_iter().chain(self.for_ordered_start()).collect()
@@ -197,7 +198,7 @@ impl RefusedStart<'_> {
         let key = StateRecord::Recovery.state_key(&self.inputs.cluster.name);
         let command = command_to_store(self.inputs, &key, record.encode().trim_end());
         vec![
-            format!("unless another node shows a higher epoch, store this disk's recovery marker: `{command}`"),
+            format!("unless another node shows a higher epoch, store this disk's recovery record: `{command}`"),
             REVOCATIONS_MISSING.to_owned(),
         ]
     }

@@ -115,7 +115,7 @@ async fn plan(
     {
         progress.print(&format!("Note: {advice}\n"));
     }
-    let lost = plan::lost_beside_leader(&record, &nodes, settings);
+    let lost = plan::lost_beside_leader(&record, &nodes, settings)?;
     if !lost.is_empty() {
         progress.print(&plan_text::render_elections(&plan::names_of(&nodes, &lost)));
         return Ok(());

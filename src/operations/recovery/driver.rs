@@ -93,7 +93,7 @@ async fn try_advance(
 ) -> Result<RecoveryProgress, ReportedError> {
     let record = cluster.load_record().await?;
     let nodes = cluster.observe().await?;
-    let lost = lost_beside_leader(&record, &nodes, settings);
+    let lost = lost_beside_leader(&record, &nodes, settings)?;
     if !lost.is_empty() {
         return elect_beside_leader(cluster, record, &nodes, &lost, settings).await;
     }

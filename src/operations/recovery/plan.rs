@@ -160,15 +160,24 @@ pub(crate) fn lost_beside_leader(
     record: &RecoveryRecord,
     nodes: &[RecoveryNode],
     settings: &RecoverySettings,
-) -> BTreeSet<NodeId> {
+) -> Result<BTreeSet<NodeId>, ReportedError> {
     if record.is_unfinished() || check_no_leader(nodes).is_ok() {
-        return BTreeSet::new();
+        return Ok(BTreeSet::new());
     }
     let brokers = nodes.iter().filter(|node| node.roles.is_broker());
-    let waiting =
-        BTreeSet::from_iter(brokers.clone().filter(|node| node.waits_with_lost_disk()).map(|node| node.node_id));
-    let named = brokers.map(|node| node.node_id).filter(|node_id| settings.without.contains(node_id));
-    if waiting.is_empty() { named.collect() } else { waiting }
+    let is_named = |node: &&RecoveryNode| settings.without.contains(&node.node_id);
+    let waiting = Vec::from_iter(brokers.clone().filter(|node| node.waits_with_lost_disk()));
+    let unconfirmed = waiting.iter().filter(|node| !node.is_outdated() && !is_named(node));
+    let flags = String::from_iter(unconfirmed.map(|node| format!(" --without {}", node.pod)));
+    if waiting.len() > 1 && !flags.is_empty() {
+        let message = format!(
+            "several brokers are waiting ({}), and an empty disk may only lack its mount. If the disks are lost, add{flags}",
+            pod_names(waiting)
+        );
+        return Err(ReportedError::new(Reason::EmptyDiskPartitionsAtRisk, message));
+    }
+    let lost = if waiting.is_empty() { brokers.filter(is_named).collect() } else { waiting };
+    Ok(lost.iter().map(|node| node.node_id).collect())
 }
 
 /// The names of these nodes, for a message.

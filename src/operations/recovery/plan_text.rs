@@ -76,7 +76,7 @@ pub(crate) fn render_elections(pods: &str) -> String {
 pub(crate) fn mount_advice(pods: &str, flags: &str) -> String {
     format!(
         "an empty directory may be a volume that is not mounted. First check the mounts and restart with: kubectl delete \
-         pod {pods}{flags}"
+         pod{flags} {pods}"
     )
 }
 

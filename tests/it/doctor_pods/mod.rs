@@ -308,7 +308,7 @@ fn kafka_that_serves_again_explains_no_other_finding() {
 #[test]
 fn doctor_does_not_refer_back_to_a_status_that_refers_to_it() {
     let proxied = cluster();
-    let now = SystemTime::now();
+    let now = SystemTime::now().max(snapshot_of(&proxied, "events-0").taken_at);
     let declaration =
         HealthCondition::new(Reason::DeclarationNotApplied, "topic a is rejected", now, now + Duration::from_hours(1));
     let mut clock =

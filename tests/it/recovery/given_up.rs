@@ -175,6 +175,18 @@ async fn only_partitions_of_the_empty_disk_get_an_election() {
 }
 
 #[tokio::test]
+async fn several_empty_disks_must_be_named() {
+    let mut cluster = beside_leader();
+    cluster.nodes[2].report = cluster.nodes[1].report.clone();
+    for node in [1, 2] {
+        assert_eq!(cluster.step().await, Err(Reason::EmptyDiskPartitionsAtRisk));
+        cluster.settings.without.insert(node_id(node));
+    }
+    assert!(matches!(cluster.step().await, Ok(RecoveryProgress::Advanced(_))));
+    assert_eq!(cluster.leaderless, []);
+}
+
+#[tokio::test]
 async fn broker_that_never_returns_can_be_given_up() {
     let mut cluster = beside_leader();
     cluster.nodes[1].report = Err("no pod".to_owned());

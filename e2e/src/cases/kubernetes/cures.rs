@@ -101,7 +101,7 @@ fn tool(pod: &str, arguments: &str) -> String {
 
 /// Each record is a number of the `range`.
 fn produce(reader: &PageReader<'_>, pod: &str, topic: &str, range: &str, acks: &str) -> Result<()> {
-    let producer = tool(pod, &format!("console-producer --topic {topic} --sync --request-required-acks {acks}"));
+    let producer = tool(pod, &format!("console-producer --topic {topic} --request-required-acks {acks}"));
     reader.run(&format!("seq {range} | {producer}\n"), "")
 }
 
