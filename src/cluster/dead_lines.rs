@@ -157,7 +157,7 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
         nodes.iter().filter(|(_, node)| has_line(node)).filter_map(|(_, node)| node.line_in_use(&line.key));
     let hiding = in_use.find(|used| protects_less(used, line))?;
     Some(format!(
-        "is overridden by {} ({}), which retains less data: set the value only there",
+        "is overridden by {} ({}), which retains less data: change or remove the overriding value",
         hiding.quoted(),
         hiding.origin
     ))

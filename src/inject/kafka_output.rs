@@ -39,11 +39,11 @@ pub(crate) fn add(kafka: &mut KafkaContainer<'_>, user: PodUser, run_folder: &st
     let levels = LEVEL_VARIABLES.into_iter().find(|name| has_named(kafka.list("env"), name));
     if !has_console_log && let Some(variable) = levels {
         kafka.patch.warnings.push(format!(
-            "container {}: {variable} has no effect, because Kafka uses a different log4j configuration; set the \
-             levels there, or set KAFKA_LOG4J_OPTS to include {}",
-            kafka.name,
-            cluster::console_log_options(run_folder)
+            "container {}: {variable} has no effect, because Kafka uses a different log4j configuration; set the levels there",
+            kafka.name
         ));
+        let options = cluster::console_log_options(run_folder);
+        kafka.patch.warnings.push(format!("or set KAFKA_LOG4J_OPTS to include {options}"));
     }
 
     if let Some(profile) = profile

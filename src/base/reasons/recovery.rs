@@ -50,9 +50,9 @@ macro_rules! recovery { ($($earlier:tt)*) => { collect_reasons! { $($earlier)*
     /// Restore the key in the ConfigMap, or use the kraftlet release that wrote it.
     RecoveryRecordInvalid,
 
-    /// The disk took part in a recovery whose marker is not stored, or a change would remove the marker.
+    /// The disk took part in a recovery whose record is not stored, or a change would remove the record.
     ///
-    /// [Restore the marker](../how-to/lost-quorum.md#4-keep-the-record). If the nodes print different texts, use the
+    /// [Restore the record](../how-to/lost-quorum.md#4-keep-the-record). If the nodes print different texts, use the
     /// text with the highest epoch.
     RecoveryRecordMissing,
 
