@@ -43,7 +43,7 @@ fn combined(context: &CaseContext<'_>, release: &str) -> Result<()> {
     live.commit("all: {log.retention.hours: 200, min.insync.replicas: 1}")?;
     live.expect_on_brokers(RETENTION, "720000000")?;
     live.expect_on_brokers("min.insync.replicas", "1")?;
-    live.expect_status("2 values that Kafka can change at runtime, applied")?;
+    live.expect_status("2 values that Kafka can change at runtime, in force")?;
     expect_reasons(context, &live.cluster, &[], &["RestartPending", "PropertyOverridden", "MinIsrOverridden"])?;
 
     newer_intent_wins(&live)?;
@@ -105,7 +105,7 @@ fn only_defaults_of_topics_are_live(live: &LiveCluster<'_>) -> Result<()> {
         "broker: {log.retention.hours: 200, log.cleaner.min.cleanable.ratio: '0.40', \
          log.cleaner.dedupe.buffer.size: 1073741824}, controller: {num.io.threads: 5}",
     )?;
-    live.expect_status("2 values that Kafka can change at runtime, applied")?;
+    live.expect_status("2 values that Kafka can change at runtime, in force")?;
     live.expect_on_brokers("log.cleaner.min.cleanable.ratio", "0.4")?;
 
     for (pod, key, default) in
@@ -161,7 +161,7 @@ fn removal_waits_for_its_approval(live: &mut LiveCluster<'_>) -> Result<()> {
 
     live.cluster.stop_pod("broker-0")?;
     live.cluster.start_pod("broker-0")?;
-    live.expect_status("applied")?;
+    live.expect_status("in force")?;
 
     let configs = run_tools(live.context, &live.cluster, "kafka configs --describe --broker 10")?;
     live.context.verify_observed(
@@ -197,7 +197,7 @@ fn only_a_person_shortens_a_value_by_hand(live: &LiveCluster<'_>) -> Result<()> 
 
     run_printed_command(live.context, &live.cluster, &expect_condition(live.context, broker, "PropertyOverridden")?)?;
     live.expect(broker, RETENTION, "2592000000")?;
-    live.expect_status("applied")
+    live.expect_status("in force")
 }
 
 impl<'a> LiveCluster<'a> {
@@ -208,7 +208,7 @@ impl<'a> LiveCluster<'a> {
         live.commit("all: {log.retention.hours: 100}")?;
         live.cluster.bring_up()?;
         live.cluster.start_sidecars()?;
-        live.expect_status("applied")?;
+        live.expect_status("in force")?;
         Ok(live)
     }
 

@@ -23,7 +23,7 @@ pub(crate) fn rights_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> Opti
         "without effect, because the settings have authorizer: none".to_owned()
     } else if present.iter().any(|rights| rights.in_force) {
         let ineffective = cluster::ineffective_right(stored, &cluster::broker_lines(stored));
-        ineffective.map_or("applied".to_owned(), |cause| format!("granted, but {cause}"))
+        ineffective.map_or("in force".to_owned(), |cause| format!("granted, but {cause}"))
     } else if let Some(pod) = behind.first() {
         format!("pending: {pod} has outdated settings, and gets the current settings within two minutes")
     } else if let Some(condition) = conditions.find(|condition| condition.reason == Reason::RightsNotInForce) {

@@ -33,7 +33,7 @@ pub(crate) fn properties_progress(stored: &Cluster, snapshots: &[&Snapshot]) -> 
         (Some(obstacle), _) => obstacle,
         (None, _) if count == 0 => return None,
         (None, Some(node)) => format!("pending: {} has not reported its values", node.pod),
-        (None, None) => "applied".to_owned(),
+        (None, None) => "in force".to_owned(),
     };
     Some(format!("properties: {} that Kafka can change at runtime, {state}\n", pluralize(count, "value")))
 }

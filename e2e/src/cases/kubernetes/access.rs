@@ -81,7 +81,7 @@ settings:
     fs::write(reader.folder.join("values.yaml"), values)?;
     reader.run("helm upgrade --install events manifests/kafka -f values.yaml\n", "")?;
     kafka.context.eventually("the status shows that the rights are in force", || {
-        reader.run("kubectl kraftlet status\n", "clients.allow: ..., applied")
+        reader.run("kubectl kraftlet status\n", "clients.allow: ..., in force")
     })
 }
 

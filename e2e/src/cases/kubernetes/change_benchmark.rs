@@ -80,7 +80,7 @@ fn commit(kafka: &KafkaPods<'_>, cost: &mut CommandCost, settings: &Value, begin
     // The pauses of `wait::until` last up to a second, and would count.
     loop {
         let status = kafka.run_plugin(&["status"])?.stdout;
-        if status.lines().any(|line| line.starts_with(beginning) && line.ends_with(", applied")) {
+        if status.lines().any(|line| line.starts_with(beginning) && line.ends_with(", in force")) {
             break;
         }
         ensure!(begun.elapsed() < wait::DEADLINE, "the change is not in force: {status}");

@@ -48,7 +48,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     let reader = PageReader::new(kafka)?;
     kafka
         .context
-        .eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 permission, applied"))?;
+        .eventually("the Job has its right", || reader.run("kubectl kraftlet status", "1 permission, in force"))?;
     let (_, job) = split_page("how-to/applications.md", "## 2. Annotate the pod")?;
     reader.follow_text(&job.replace("CN=kafka.", "CN=clients."))?;
     let result = with_applications(kafka, &reader, &connect_jars.display().to_string());

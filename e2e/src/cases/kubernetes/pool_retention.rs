@@ -18,7 +18,7 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.install_chart(&older_values)?;
     expect_formed(kafka)?;
     kafka.upgrade_chart(&[MONTH])?;
-    expect_status(kafka, "at runtime, applied")?;
+    expect_status(kafka, "at runtime, in force")?;
     let [pinned, other] = [OldRecord::write(kafka)?, OldRecord::write(kafka)?];
 
     let reader = PageReader::new(kafka)?;

@@ -63,7 +63,7 @@ pub(super) fn from_228caae(kafka: &mut KafkaPods<'_>) -> Result<()> {
     reader.follow_text(&start_of_earlier_release()?)?;
     expect_renewals(kafka, &ca, "the old signer and the old agents")?;
     expect_revoked(kafka, "the old agents after the rollback")?;
-    expect_status(kafka, "at runtime, applied")?;
+    expect_status(kafka, "at runtime, in force")?;
     state.expect_unchanged(kafka, "the rollback")?;
 
     let acknowledged = kafka.end_load(true)?;
@@ -103,8 +103,8 @@ fn use_live_properties(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Result
     let load = json!({"namespace": kafka.namespace, "serviceAccount": APPLICATION});
     let shop = json!({"principal": "User:CN=shop", "produce": ["orders"]});
     commit_with_old_chart(reader, &json!({"properties": {"all": lines}, "clients": {"allow": [load, shop]}}))?;
-    expect_status(kafka, "at runtime, applied")?;
-    expect_status(kafka, "1 permission, applied")?;
+    expect_status(kafka, "at runtime, in force")?;
+    expect_status(kafka, "1 permission, in force")?;
 
     let state = EffectiveState::read(kafka)?;
     state.check_has(&["load retention.ms=2592000000", "segment.bytes=500000000", "=User:CN=shop"])?;

@@ -21,7 +21,7 @@ pub(crate) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     kafka.upgrade_chart(&["settings: {properties: {all: {log.retention.hours: 720}}}"])?;
     let reader = PageReader::new(kafka)?;
     kafka.context.eventually("the line is applied", || {
-        reader.run("kubectl kraftlet status", "properties: ... runtime, applied")
+        reader.run("kubectl kraftlet status", "properties: ... runtime, in force")
     })?;
     let mut record = OldRecord::write(kafka)?;
     record.client(&["round-trip", "orders", "100"])?;
