@@ -373,7 +373,7 @@ fn unknown_init_container_on_the_disk_is_refused() {
 
     let writer = former("chown 1 /disk; echo log.retention.hours=720 > /shared/server.properties");
     assert_refused(&writer, &["keep it in the input, but without that mount"]);
-    let advised = writer.replace(r#"{"name":"data","mountPath":"/disk"}"#, "");
+    let advised = writer.replace(r#""name":"data""#, r#""name":"shared""#);
     assert_eq!(convert(&advised, &[]).settings()["properties"]["all"]["log.retention.hours"], "720");
 
     let read_only = former("wipe /disk").replace(r#""mountPath":"/disk""#, r#""mountPath":"/disk","readOnly":true"#);
