@@ -89,8 +89,9 @@ fn files_belong_to_root(kafka: &KafkaPods<'_>, reader: &PageReader<'_>) -> Resul
     kafka.upgrade_chart(&[])?;
     kafka.expect_findings(&["KafkaDiskFailed", "fsGroupChangePolicy: Always"])?;
 
+    // A pod that is deleted just as Kafka halts can stay for its whole grace period.
+    cut_power(kafka, &["events-2"])?;
     kafka.upgrade_chart(&["podSecurityContext: {fsGroupChangePolicy: Always}"])?;
-    reader.run("kubectl delete pod events-2 --ignore-not-found\n", "")?;
     reader.run("kubectl rollout status statefulset events --timeout=10m\n", "")?;
     expect_all_records(kafka, reader)
 }
