@@ -151,7 +151,7 @@ fn cause(line: &PropertyLine, nodes: &[(ProcessRoles, ServerProperties)], cluste
         return None;
     }
     if !nodes.iter().any(|(_, node)| has_line(node)) {
-        return Some("reaches no node that reads it: move it to properties.all in the settings".to_owned());
+        return Some("is set only on nodes that ignore it: move it to properties.all in the settings".to_owned());
     }
     let mut in_use =
         nodes.iter().filter(|(_, node)| has_line(node)).filter_map(|(_, node)| node.line_in_use(&line.key));

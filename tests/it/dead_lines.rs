@@ -49,7 +49,7 @@ async fn line_for_replicas_takes_effect_or_is_refused() {
             Some("is overridden by"),
         ),
         (&[COMBINED], "all: {min.insync.replicas: 1}, combined: {min.insync.replicas: 2}", None),
-        (&[COMBINED], "broker: {default.replication.factor: 2}", Some("reaches no node")),
+        (&[COMBINED], "broker: {default.replication.factor: 2}", Some("is set only on nodes that ignore it")),
         (&[COMBINED], "broker: {default.replication.factor: 3}", None),
         (&dedicated, "broker: {min.insync.replicas: 1}", None),
         (
@@ -57,7 +57,7 @@ async fn line_for_replicas_takes_effect_or_is_refused() {
             "broker: {min.insync.replicas: 3}, controller: {min.insync.replicas: 2}",
             Some("controllers store"),
         ),
-        (&dedicated, "broker: {unclean.leader.election.enable: true}", Some("reaches no node")),
+        (&dedicated, "broker: {unclean.leader.election.enable: true}", Some("is set only on nodes that ignore it")),
         (&dedicated, "controller: {unclean.leader.election.enable: true}", None),
     ] {
         let refusal = commit(&settings(pools, ""), &settings(pools, properties)).await.err();
@@ -125,13 +125,17 @@ fn node_with_a_dead_line_restarts_and_doctor_fails() {
     fs::write(cluster.path("properties/broker.properties"), "log.retention.bytes=5000000").unwrap();
     let output = cluster.init(&[POD_VARIABLE]);
     assert_exit(&output, 0, &[]);
-    assert!(text(&output.stdout).contains("broker.properties) reaches no node"), "{}", text(&output.stdout));
+    assert!(
+        text(&output.stdout).contains("broker.properties) is set only on nodes that ignore it"),
+        "{}",
+        text(&output.stdout)
+    );
     assert!(!fs::read_to_string(cluster.path("pods/demo-0/run/server.properties")).unwrap().contains("5000000"));
     assert!(critical());
 
     // For the plugin's `doctor`.
     let _sidecar = start_sidecar(&cluster, &[]);
-    status_with(&cluster, "broker.properties) reaches no node");
+    status_with(&cluster, "broker.properties) is set only on nodes that ignore it");
     status_with(&cluster, "PropertyNotApplied");
 }
 

@@ -79,7 +79,11 @@ fn jaas_lines_are_checked_without_printing_them() {
 fn properties_for_a_role_without_a_pool_are_a_warning() {
     let warning = ("warning", "properties.broker has no effect");
     check("properties: {broker: {log.roll.hours: 720}}\n", "", &[warning]);
-    check("properties: {broker: {log.retention.hours: 720}}\n", "", &[warning, ("error", "reaches no node")]);
+    check(
+        "properties: {broker: {log.retention.hours: 720}}\n",
+        "",
+        &[warning, ("error", "is set only on nodes that ignore it")],
+    );
     check("properties: {combined: {log.retention.hours: 720}}\n", "", &[]);
 }
 

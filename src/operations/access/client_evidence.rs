@@ -77,7 +77,7 @@ impl ClientEvidence {
 
     /// The pods that have connected to Kafka, and in which no engine reports what the application has read.
     pub(crate) fn pods_without_engine(&self) -> Vec<RotationHold> {
-        let cause = "it is unknown whether it reads the next CA from its files; if it does, or has restarted since \
+        let cause = "cannot tell whether the application has loaded the next CA; if it reloads its files, or has restarted since \
             the files changed, add --trusted-outside";
         let is_unconfirmed = |status: &ClientSidecarStatus| {
             status.engine == ClientEngineState::NotUsed && self.seen.clients.iter().any(|one| is_from(one, status))

@@ -112,7 +112,7 @@ pub(crate) fn next_step(observed: &RotationObservation, overrides: &RotationOver
     let former = observed.stores.iter().flat_map(|store| &store.former);
     let old: AnchorFingerprints = observed.old.iter().chain(former).copied().collect();
     let stage = if !observed.is_published {
-        let cause = "it has not carried out the last step yet; kubectl kraftlet check shows whether it runs";
+        let cause = "the latest step is still pending; run kubectl kraftlet check to see whether the signer is running";
         planner.holds.push(RotationHold::new("signer", cause));
         if observed.next.is_some() || old.is_empty() { RotationStage::Trust } else { RotationStage::Remove }
     } else if let Some(next) = observed.next {

@@ -91,8 +91,10 @@ impl Revoker {
         let mut sources = self.files.read(&self.bundles);
         let started_with = RevocationFiles::new(&self.settings, &self.inputs.cluster, &self.inputs.node);
         for path in self.files.crls.keys().filter(|path| !started_with.crls.contains_key(*path) && !path.exists()) {
-            let unmounted =
-                ReportedError::new(Reason::CrlIgnored, "the file is missing in this pod; a restart may mount it");
+            let unmounted = ReportedError::new(
+                Reason::CrlIgnored,
+                "the file is missing from this pod; it may be mounted after a restart",
+            );
             sources.crls.insert(path.display().to_string(), Err(unmounted));
         }
         let before = self.revocations.clone();
