@@ -371,10 +371,10 @@ fn unknown_init_container_on_the_disk_is_refused() {
     let only_flags = former("a").replace(r#""command":["sh","-c","a"]"#, r#""args":["--wipe","dir=/disk"]"#);
     assert_refused(&only_flags, &["the init container first may change files on Kafka's disk"]);
 
-    let writer = former("chown 1 /disk; echo log.retention.hours=720 > /shared/server.properties");
+    let writer = former("chown 1 /disk; echo log.retention.ms=-1 > /shared/server.properties");
     assert_refused(&writer, &["keep it in the input, but without that mount"]);
     let advised = writer.replace(r#""name":"data""#, r#""name":"shared""#);
-    assert_eq!(convert(&advised, &[]).settings()["properties"]["all"]["log.retention.hours"], "720");
+    assert_eq!(convert(&advised, &[]).settings()["properties"]["all"]["log.retention.ms"], "-1");
 
     let read_only = former("wipe /disk").replace(r#""mountPath":"/disk""#, r#""mountPath":"/disk","readOnly":true"#);
     convert(&read_only, &[]).assert_notes(&["the init container first is kept"]);

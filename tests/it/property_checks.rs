@@ -130,7 +130,7 @@ fn key_that_misses_its_readers_is_named() {
         let warnings = inject::plan_unrequested(&serde_json::from_value(request).unwrap()).warnings;
         let (group, entries) = properties.split_once(": {").unwrap();
         let key = entries.split(':').next().unwrap();
-        let want = want.map(|role| format!("{key} (settings properties.{group}): {role} nodes read this"));
+        let want = want.map(|role| format!("{key} (settings properties.{group}): {role} nodes read this too"));
         let found = warnings.iter().map(|warning| warning.split(", but").next().unwrap());
         assert_eq!(Vec::from_iter(found), Vec::from_iter(want), "{properties}");
     }
