@@ -21,7 +21,7 @@ pub(super) struct StartRetention {
     stored: StoredRetention,
     pub held: Option<HeldChange>,
     damage: Option<Finding>,
-    /// Whether this is a single node whose disk was formatted before, and has no note.
+    /// Whether this is a single node whose only disk was formatted before, and has no note.
     lacks_note: bool,
 }
 
@@ -53,7 +53,8 @@ impl StartRetention {
         };
 
         let held = stored.held_change(&inputs.node.pool.stateful_set, &wanted);
-        let lacks_note = inputs.cluster.is_single_node() && plan.steps.is_empty() && !note.exists();
+        let is_only_disk = inputs.cluster.is_single_node() && storage.directories().len() == 1;
+        let lacks_note = is_only_disk && plan.steps.is_empty() && !note.exists();
         Ok(Some(Self { note, stored, held, damage: noted.err(), lacks_note }))
     }
 
