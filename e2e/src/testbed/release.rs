@@ -182,6 +182,8 @@ impl KafkaRelease {
             }
             ClassArchive::Used(folder) => {
                 command.arg(format!("-XX:SharedArchiveFile={}/{archive}", folder.display()));
+                // Java 25 reports on standard output that a program with other modules uses only a part of the archive.
+                command.arg("-Xlog:cds=off");
             }
         }
         command
