@@ -41,7 +41,11 @@ impl HelmRelease<'_, '_> {
     fn across_retention_and_restart(&mut self) -> Result<()> {
         let lines = json!({"log.retention.hours": 720, "log.cleanup.policy": "compact,delete", "num.io.threads": 9});
         let good = self.bad_upgrade(json!({"settings": {"properties": {"all": lines}}}))?;
-        self.repeat(&format!("helm rollback events {good}"))
+        let rollback = self.release.shell(&format!("helm rollback events {good}"))?;
+        let context = self.release.kafka.context;
+        context.verify_observed("the first rollback succeeds", rollback.is_applied, rollback.messages)?;
+        let spec = self.stored()?.get("StatefulSet/events")["spec"].to_string();
+        context.verify("it removes the bad variable", !spec.contains(BAD_OPTION))
     }
 
     fn across_scale_up(&mut self) -> Result<()> {
