@@ -51,10 +51,13 @@ pub(super) fn add_and_remove_pool(delivery: &mut Delivery<'_, '_, impl CommitTar
     let more = json!({"name": "more", "roles": ["broker"], "replicas": 1, "nodeIds": {"first": 1000}});
     delivery.commit("a new pool", &[], |values| values["pools"] = json!([combined, more]))?;
     delivery.kafka.run_tool("events-0", "topics", "--create --topic single --replica-assignment 1000")?;
+    // No broker can take this topic's fourth replica. Without it, the drain could end before the tool deletes the pool.
+    delivery.kafka.run_tool("events-0", "topics", "--create --topic wide --replica-assignment 0:1:2:1000")?;
     expect_replicas_on(delivery.kafka, &["events-more-0"])?;
     let start = delivery.begin()?;
     delivery.git.values_mut()["pools"] = json!([combined]);
     delivery.expect_refused_once("events-more cannot be deleted yet")?;
+    delivery.kafka.run_tool("events-0", "topics", "--delete --topic wide")?;
     delivery.apply_until_admitted()?;
     delivery.finish("one pool less", &start, &[])?;
     let offline = delivery.kafka.run_tool("events-0", "topics", "--describe --unavailable-partitions")?;
