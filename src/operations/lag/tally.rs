@@ -113,6 +113,10 @@ impl LagTally {
             let rank =
                 if self.live_groups <= MAX_RESERVED_MEMBERS { Rank::MembersOfLiveGroup } else { Rank::SumOfLiveGroup };
             self.samples.extend(members.map(|value| sample(rank, largest, value)));
+            // One response can have samples for ten scrapes.
+            if self.samples.len() > 2 * MAX_SAMPLES {
+                self.keep_fitting();
+            }
         }
         self.keep_fitting();
     }
