@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -302,6 +303,11 @@ impl KubernetesMachine {
     }
 
     fn start_kubelet(&self) -> Result<()> {
+        // Each kubelet replaces /var/lib/kubelet/device-plugins/kubelet.sock, whatever its `--root-dir`. Of two that do so
+        // at the same time, one exits.
+        static DEVICE_PLUGIN_SOCKET: Mutex<()> = Mutex::new(());
+        let _starting = DEVICE_PLUGIN_SOCKET.lock().unwrap_or_else(PoisonError::into_inner);
+
         let arguments = format!(
             "--config {folder}/etc/kubelet.yaml --kubeconfig {} --hostname-override {} --node-ip {} \
              --root-dir {folder}/kubelet --node-labels topology.kubernetes.io/zone={}",
