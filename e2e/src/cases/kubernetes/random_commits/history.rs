@@ -115,19 +115,22 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
             result = self.attempts_after_drain(&rendered)?;
             messages += &result.messages;
         }
-        if !is_interrupted(&result) && !waits_for_drain(&result) {
-            diff_rule::check(&self.release, [&self.rendered, &rendered], &result).context(DIFF_RULE)?;
-        }
+        let is_final = !is_interrupted(&result) && !waits_for_drain(&result);
+        let former = self.rendered.clone();
         if result.is_applied {
             self.check_effects(commit, &good_values, &rendered, &messages).context(EFFECT_RULE)?;
             self.former_values = good_values;
-            self.rendered = rendered;
+            self.rendered = rendered.clone();
         } else {
-            if !is_interrupted(&result) && !waits_for_drain(&result) {
+            if is_final {
                 check_refusal(commit, &result.messages)?;
             }
             self.release.git.values = good_values;
             outcome = self.revert(&rendered).context(REVERT_RULE)?;
+        }
+        // This comes last, because a fault in the chart that breaks another rule often breaks this one too.
+        if is_final {
+            diff_rule::check(&self.release, [&former, &rendered], &result).context(DIFF_RULE)?;
         }
         self.settled = self.stored.clone();
         Ok((outcome, messages))
