@@ -262,7 +262,12 @@ fn one_node(context: &CaseContext<'_>) -> Result<()> {
     let commit = |hours: u32, more: &str| cluster.edit_settings(|_| settings(hours, more));
     cut_waits_for_a_pinned_topic(context, &cluster, &commit)?;
     compacted_topic_gets_partitions(context, &cluster, &commit)?;
-    last_acl_keeps_its_topic_closed(context, &cluster, &commit)
+    let used_approval = last_acl_keeps_its_topic_closed(context, &cluster, &commit)?;
+
+    cluster.restart_all()?;
+    cluster.edit_settings(|_| settings(24, &used_approval))?;
+    expect_message(context, cluster.node("demo-0")?, "acl/topic/pay")?;
+    expect_principals(context, &cluster, &["kraftlet:closed"])
 }
 
 type Commit<'a> = &'a dyn Fn(u32, &str) -> Result<()>;
@@ -323,43 +328,50 @@ fn compacted_topic_gets_partitions(context: &CaseContext<'_>, cluster: &TestClus
 }
 
 /// Kafka admits every client to a topic without ACLs.
-fn last_acl_keeps_its_topic_closed(context: &CaseContext<'_>, cluster: &TestCluster, commit: Commit<'_>) -> Result<()> {
-    let expect_principals = |want: &[&str]| {
-        context.eventually(&format!("the topic has ACLs for {want:?}"), || {
-            let mut found = Vec::new();
-            let mut add = |principal: &str| found.push(principal.to_owned());
-            query(cluster, async |kafka| {
-                kafka
-                    .read_acls(None, AclPermission::Allow, |acl| {
-                        if acl.resource.name == "pay" {
-                            add(acl.principal)
-                        }
-                    })
-                    .await
-            })?;
-            found.dedup();
-            wait::holds(found == want, || format!("{found:?}"))
-        })
-    };
+/// Returns the approval that it has used.
+fn last_acl_keeps_its_topic_closed(
+    context: &CaseContext<'_>,
+    cluster: &TestCluster,
+    commit: Commit<'_>,
+) -> Result<String> {
     let node = cluster.node("demo-0")?;
     let right = "clients: {allow: [{principal: 'User:CN=shop', consume: [pay]}]}";
     commit(24, right)?;
-    expect_principals(&["User:CN=shop"])?;
+    expect_principals(context, cluster, &["User:CN=shop"])?;
     commit(24, "")?;
     let message = expect_message(context, node, "acl/topic/pay")?;
-    expect_principals(&["kraftlet:closed"])?;
+    expect_principals(context, cluster, &["kraftlet:closed"])?;
 
     let approved = format!("approvals: [{}]", printed_approval(&message)?);
     commit(24, &approved)?;
-    expect_principals(&[])?;
+    expect_principals(context, cluster, &[])?;
 
     commit(24, right)?;
-    expect_principals(&["User:CN=shop"])?;
+    expect_principals(context, cluster, &["User:CN=shop"])?;
     commit(24, &approved)?;
     expect_message(context, node, "acl/topic/pay")?;
-    expect_principals(&["kraftlet:closed"])?;
+    expect_principals(context, cluster, &["kraftlet:closed"])?;
     commit(24, right)?;
-    expect_principals(&["User:CN=shop"])
+    expect_principals(context, cluster, &["User:CN=shop"])?;
+    Ok(approved)
+}
+
+fn expect_principals(context: &CaseContext<'_>, cluster: &TestCluster, want: &[&str]) -> Result<()> {
+    context.eventually(&format!("the topic has ACLs for {want:?}"), || {
+        let mut found = Vec::new();
+        let mut add = |principal: &str| found.push(principal.to_owned());
+        query(cluster, async |kafka| {
+            kafka
+                .read_acls(None, AclPermission::Allow, |acl| {
+                    if acl.resource.name == "pay" {
+                        add(acl.principal)
+                    }
+                })
+                .await
+        })?;
+        found.dedup();
+        wait::holds(found == want, || format!("{found:?}"))
+    })
 }
 
 fn retention_of(node: &TestNode) -> Result<String> {

@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
@@ -44,6 +45,7 @@ pub(crate) fn cases() -> Vec<TestCase> {
             restore_broker(context, cluster)?;
             rebalance(context, cluster)?;
             unregister_running_broker(context, cluster)?;
+            verify_not_cordoned(context, cluster)?;
             // Kafka 3.9 does not list fenced brokers.
             if release == "3.9.2" { Ok(()) } else { leave_registration(context, cluster) }
         })
@@ -72,6 +74,8 @@ fn move_replicas(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result
     context.eventually("the topic has throttled replicas", || {
         wait::holds(!throttled_replicas(cluster, "leader")?.is_empty(), String::new)
     })?;
+    expect_moves_reported(context, cluster)?;
+    cluster.restart_all()?;
     expect_moves_reported(context, cluster)?;
     cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
     expect_drained(context, cluster)?;
@@ -170,6 +174,7 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
             wait::holds(error.as_ref().is_some_and(|error| error.contains("cordoned")), || format!("{error:?}"))
         })?;
         cluster.client()?.call(&["alter", &cluster.node(OTHER_POD)?.id()?.to_string(), CORDON, "*"])?;
+        write_until_snapshots(cluster)?;
     }
     cluster.brokers()?.iter().try_for_each(|pod| cluster.node_mut(pod)?.sidecar.kill())?;
     cluster.edit_settings(|text| {
@@ -207,7 +212,8 @@ fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
 fn expect_dynamic_keys(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str, want: &[&str]) -> Result<()> {
     let id = cluster.node(pod)?.id()?.to_string();
     context.eventually(&format!("the dynamic configurations of {pod} are {want:?}"), || {
-        let keys = cluster.client()?.call(&["dynamic", &id])?.concat();
+        let mut keys = cluster.client()?.call(&["dynamic", &id])?.concat();
+        keys.retain(|key| !key.contains("_placeholder."));
         wait::holds(keys == want, || format!("{keys:?}"))
     })
 }
@@ -223,6 +229,17 @@ fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluste
     cluster.node_mut(POD)?.kafka.kill()?;
     cluster.start_kafka(POD)?;
     cluster.wait_for_all_brokers()
+}
+
+/// Kafka has restarted from a snapshot that has the cordon, and its agent has kept running.
+fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    let keys = cluster.client()?.call(&["dynamic", &cluster.node(POD)?.id()?.to_string()])?.concat();
+    let created = fill(cluster, "after-restart", 1, 0);
+    context.verify_observed(
+        "the broker takes a new partition after a restart",
+        created.is_ok() && !keys.iter().any(|key| key == CORDON),
+        format!("{created:?}, with the dynamic configs {keys:?}"),
+    )
 }
 
 /// The broker stops before its drain.

@@ -17,6 +17,7 @@ use tokio::runtime::Runtime;
 use crate::cluster::files::replace_file;
 use crate::cluster::recovery::RecoveryProcesses;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, dynamic_quorum_settings, small_cluster};
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::spec::{NodeLayout, QuorumType, flag_value};
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::process::{ChildProcess, append_to};
@@ -29,8 +30,9 @@ const METADATA_PARTITION: &str = "__cluster_metadata-0";
 /// Fewer partitions make each start of a broker cheaper.
 const FEW_PARTITIONS: &str = "properties:\n  all:\n    offsets.topic.num.partitions: \"2\"\n";
 
-/// So that the seeds of dedicated nodes begin with a snapshot, and those of combined nodes do not.
-const FREQUENT_SNAPSHOTS: &str = "    metadata.log.max.snapshot.interval.ms: \"20000\"\n";
+/// By default, Kafka begins a new segment of the metadata log after a week, and deletes old segments after another week.
+const SHORT_METADATA_LOG: &str =
+    "    metadata.log.segment.bytes: \"8388608\"\n    metadata.max.retention.bytes: \"8388608\"\n";
 
 /// Longer than a usual wait, because a recovery starts Kafka up to three times in a row.
 const RECOVERY_DEADLINE: Duration = Duration::from_mins(10);
@@ -119,6 +121,7 @@ fn dedicated(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Result<()> {
     case.context.verify("the broker was not restarted", case.nodes.cluster.node(BROKER)?.kafka.pid()? == broker_pid)?;
 
     case.context.note("all controllers' disks are lost, and the broker's last batch is torn");
+    trim_metadata_log(case)?;
     case.lose_disks(&["demo-0", "demo-1", "demo-2"])?;
     case.nodes.cluster.node_mut(BROKER)?.kafka.kill()?;
     damage_and_tear_the_seed(case)?;
@@ -160,6 +163,16 @@ fn damage_and_tear_the_seed(case: &mut LostQuorum<'_>) -> Result<()> {
     replace_file(newest("checkpoint")?, snapshot)?;
     let segment = fs::read(newest("log")?)?;
     Ok(append_to(newest("log")?)?.write_all(segment.get(..65).context("the segment is empty")?)?)
+}
+
+/// Kafka deletes segments once a minute, and only if it has two snapshots.
+fn trim_metadata_log(case: &LostQuorum<'_>) -> Result<()> {
+    write_until_snapshots(&case.nodes.cluster)?;
+    write_until_snapshots(&case.nodes.cluster)?;
+    let first_segment = case.data_folder(BROKER)?.join(METADATA_PARTITION).join(format!("{:020}.log", 0));
+    case.context.eventually("the broker has deleted the beginning of its metadata log", || {
+        wait::holds(!first_segment.exists(), String::new)
+    })
 }
 
 /// They return while the recovered controller is down, which is when Kafka alone would form a second quorum.
@@ -206,13 +219,13 @@ fn old_controllers_return(case: &mut LostQuorum<'_>, quorum: QuorumType) -> Resu
 
 impl<'a> LostQuorum<'a> {
     fn start(context: &'a CaseContext<'a>, release: &str, layout: NodeLayout, quorum: QuorumType) -> Result<Self> {
-        let (layout, replicas, snapshots) = match layout {
+        let (layout, replicas, metadata_log) = match layout {
             NodeLayout::Combined => (SmallLayout::Combined(3), "3", ""),
-            NodeLayout::Dedicated => (SmallLayout::Dedicated(3), "1", FREQUENT_SNAPSHOTS),
+            NodeLayout::Dedicated => (SmallLayout::Dedicated(3), "1", SHORT_METADATA_LOG),
         };
         let voters =
             if quorum == QuorumType::Dynamic { dynamic_quorum_settings(context, 0..3)? } else { String::new() };
-        let settings = format!("{LOCAL_CA}{voters}{FEW_PARTITIONS}{snapshots}");
+        let settings = format!("{LOCAL_CA}{voters}{FEW_PARTITIONS}{metadata_log}");
         let mut cluster = small_cluster(context, release, layout, &settings)?;
         cluster.bring_up()?;
         cluster.set_formed()?;

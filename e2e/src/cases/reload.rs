@@ -164,6 +164,10 @@ fn dedicated(context: &CaseContext<'_>, release: &str, dynamic: bool) -> Result<
         context.verify_that("the active controller accepts the reload request", result)?;
         let presented = kraftlet_client(&cluster)?.verify(&controllers[..1])?;
         context.verify_that("the controller presents the new leaf", presented)?;
+        // The request has left a record in the metadata log.
+        cluster.restart_all()?;
+        let presented = kraftlet_client(&cluster)?.verify(&controllers[..1])?;
+        context.verify_that("it presents that leaf after a restart", presented)?;
     }
     let is_trusted = kraftlet_client(&cluster)?.is_trusted_by(controllers[1])?;
     context.verify("the other controller trusts the leaf", is_trusted)

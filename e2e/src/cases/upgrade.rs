@@ -138,12 +138,14 @@ fn removed_controller(context: &CaseContext<'_>, from: &str, to: &str) -> Result
     // Kafka's own message. Its end depends on the feature.
     expect_report(context, cluster, "/v1/finalize-features", ". Controller 1 ")?;
     expect_report(context, cluster, "/v1/unblock-features", "removed controller 1 no longer blocks an upgrade")?;
+    cluster.restart_all()?;
     expect_reasons(context, cluster, &[UNFINALIZED], &[REMOVED])?;
     if to == "3.9.2" {
         // This release cannot remove the registration.
         return expect_report(context, cluster, "/v1/finalize-features", "metadata.version is 3.9-IV0");
     }
     expect_report(context, cluster, "/v1/finalize-features", "removed controller 1 is no longer registered")?;
+    cluster.restart_all()?;
     expect_registered(context, cluster, &[0])?;
     expect_report(context, cluster, "/v1/check-features", "metadata.version is 4.4-IV2")?;
     refuse_older_release(context, cluster)

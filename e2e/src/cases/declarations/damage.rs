@@ -1,13 +1,11 @@
 //! The steps by which a node loses its SCRAM logins (KAFKA-20774), with Kafka's default settings for snapshots.
 
-use std::fs;
-use std::path::PathBuf;
-
 use anyhow::Result;
-use kraftlet::kafka::{ConfigResource, ConfigUpdate, METADATA_PARTITION, ScramMechanism};
+use kraftlet::kafka::ScramMechanism;
 
 use crate::cases::declarations::users::{delete_by_hand, set_by_hand};
 use crate::cluster::TestCluster;
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::tools::run_tools;
 use crate::harness::case::CaseContext;
 use crate::kraftlet_client::KraftletClient;
@@ -72,29 +70,4 @@ pub(super) fn restart(cluster: &mut TestCluster, pod: &str) -> Result<()> {
     wait::until("Kafka has started", || kafka.check_logged(lines, &["Kafka Server started"]))?;
     cluster.wait_for_all_brokers()?;
     cluster.client()?.wait_caught_up(&cluster.voter_ids()?)
-}
-
-/// Stands in for an hour of waiting: Kafka also writes a snapshot after 20 MiB of metadata.
-pub(super) fn write_until_snapshots(cluster: &TestCluster) -> Result<()> {
-    let newest = |pod: &String| -> Result<Option<PathBuf>> {
-        let files = fs::read_dir(cluster.node(pod)?.data_folder().join(METADATA_PARTITION))?.flatten();
-        Ok(files.map(|file| file.path()).filter(|path| path.extension().is_some_and(|end| end == "checkpoint")).max())
-    };
-    let before = cluster.pods().iter().map(newest).collect::<Result<Vec<_>>>()?;
-
-    let node = cluster.first_broker()?;
-    let names = Vec::from_iter((0..100).map(|number| format!("padding-{number}")));
-    wait::until("each node has written a snapshot", || {
-        let value = format!("{}{}", cluster.programs.random_id()?, "x".repeat(30_000));
-        let update = |name| ConfigUpdate {
-            resource: ConfigResource::ClientMetrics(name),
-            values: vec![("metrics", Some(value.clone()))],
-        };
-        let updates = Vec::from_iter(names.iter().map(String::as_str).map(update));
-        let client = KraftletClient::read(&node.store_folder())?;
-        client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_configs(&updates).await)?;
-
-        let now = cluster.pods().iter().map(newest).collect::<Result<Vec<_>>>()?;
-        wait::holds(now.iter().zip(&before).all(|(now, before)| now > before), || format!("{now:?}"))
-    })
 }

@@ -4,13 +4,12 @@ use std::fs;
 
 use anyhow::{Context, Result};
 
-use crate::cases::declarations::damage::{
-    TOOL, VISITED_FIRST, complete_loss, crash, prepare_loss, restart, write_until_snapshots,
-};
+use crate::cases::declarations::damage::{TOOL, VISITED_FIRST, complete_loss, crash, prepare_loss, restart};
 use crate::cases::declarations::declaring_cluster::DeclaringCluster;
 use crate::cases::declarations::users::set_by_hand;
 use crate::cases::sasl::login::SaslConnection;
 use crate::cluster::settings::SmallLayout;
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::harness::case::CaseContext;
 use crate::manual::code_blocks;
 use crate::testbed::earlier_release::EarlierRelease;

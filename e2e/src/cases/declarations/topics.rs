@@ -111,6 +111,9 @@ fn existing_topic_keeps_its_record(declaring: &mut DeclaringCluster<'_>) -> Resu
     // An approved cut, an extension, and a rollback to the commit with that approval.
     declaring.commit_approved(&orders(MONTH))?;
     declaring.commit(&orders(YEAR), 1)?;
+    // The use of the approval must survive the replay of the metadata log.
+    declaring.cluster.restart_all()?;
+    declaring.verify_partitions("orders", 2)?;
     declaring.commit(&orders(MONTH), 0)?;
     declaring.verify_config("orders", RETENTION, YEAR)?;
     declaring.commit_approved(&orders(MONTH))?;

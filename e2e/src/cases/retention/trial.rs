@@ -1,7 +1,6 @@
 //! Runs steps on one combined node, and judges each by Kafka's next check of the retention.
 
 use std::fs;
-use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use kraftlet::base::yaml;
@@ -13,6 +12,7 @@ use crate::cases::approvals::{messages, printed_approval, set_approvals};
 use crate::cases::live_properties::read_config;
 use crate::cluster::TestCluster;
 use crate::cluster::settings::{LOCAL_CA, SmallLayout, small_cluster};
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::harness::case::CaseContext;
 use crate::kraftlet_client::KraftletClient;
 use crate::wait;
@@ -64,11 +64,10 @@ pub(super) struct Trial<'a> {
 
 const POD: &str = "demo-0";
 
-/// By default, Kafka checks after 30 s and then every five minutes, and writes a snapshot after 20 MB or an hour.
+/// By default, Kafka checks after 30 s and then every five minutes.
 /// A starting broker has the dynamic configs of its last snapshot until it has opened all partitions
 /// (`BrokerMetadataPublisher`). The first check must come after that, also on a busy machine.
-const FAST: &str = "log.initial.task.delay.ms: 10000, log.retention.check.interval.ms: 500, \
-                    metadata.log.max.record.bytes.between.snapshots: 100000";
+const FAST: &str = "log.initial.task.delay.ms: 10000, log.retention.check.interval.ms: 500";
 
 pub(crate) const RETENTION_NOTE: &str = "kraftlet-retention.json";
 
@@ -144,7 +143,7 @@ impl<'a> Trial<'a> {
                 self.wait_for_retention_check()?;
                 self.cluster.start_sidecar(POD)
             }
-            Step::Snapshot => self.cause_snapshot(),
+            Step::Snapshot => write_until_snapshots(&self.cluster),
         }
     }
 
@@ -225,23 +224,6 @@ impl<'a> Trial<'a> {
             wait::until("Kafka deletes an expired record", || wait::holds(!self.has_record(&topic)?, String::new))?;
         }
         Ok(())
-    }
-
-    fn cause_snapshot(&self) -> Result<()> {
-        let folder = self.cluster.node(POD)?.data_folder().join("__cluster_metadata-0");
-        let newest = || -> Result<Option<PathBuf>> {
-            let files = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
-            Ok(files.filter(|path| path.extension().is_some_and(|end| end == "checkpoint")).max())
-        };
-
-        let former = newest()?;
-        let mut broker = 100;
-        self.context.eventually("Kafka writes a snapshot", || {
-            broker += 1;
-            let long_value = Vec::from_iter((0..1000).map(|partition| format!("{partition}:{broker}"))).join(",");
-            self.alter(ConfigResource::Topic(self.topic()), "leader.replication.throttled.replicas", &long_value)?;
-            wait::holds(newest()? > former, String::new)
-        })
     }
 
     fn alter(&self, resource: ConfigResource<'_>, key: &str, value: &str) -> Result<()> {
