@@ -10,12 +10,10 @@ use crate::agent::{ClusterEndpoints, SidecarContext, config_tool, peer_snapshots
 use crate::base::{Reason, error_chain};
 use crate::cluster::{is_cleanup_policy, is_retention};
 use crate::health::Snapshot;
-use crate::kafka::{
-    ConfigResource, ConfigSource, ConfigUpdate, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId,
-};
+use crate::kafka::{ConfigResource, ConfigSource, ConnectionError, KafkaConnection, MIN_INSYNC_REPLICAS, NodeId};
 use crate::operations::properties::approval_notes::NoteWrites;
 use crate::operations::properties::cluster_vote::{BrokerReport, vote};
-use crate::operations::properties::note::{NOTE_VALUE, PLACEHOLDER};
+use crate::operations::properties::note::lasting_update;
 use crate::operations::properties::plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan};
 use crate::operations::rounds::{ClusterVote, RoundEnd, RoundReport, Rounds};
 use crate::quorum::StopDecision;
@@ -145,12 +143,9 @@ async fn alter<'a>(
     resource: ConfigResource<'_>,
     writes: impl Iterator<Item = (&'a String, &'a Option<String>)>,
 ) -> Result<(), ConnectionError> {
-    let mut values = Vec::from_iter(writes.map(|(name, value)| (name.as_str(), value.clone())));
-    if values.iter().any(|(_, value)| value.is_none()) {
-        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
-    }
+    let values = Vec::from_iter(writes.map(|(name, value)| (name.as_str(), value.clone())));
     connection.deadline = Instant::now() + REQUEST_TIMEOUT;
-    connection.alter_configs(&[ConfigUpdate { resource, values }]).await
+    connection.alter_configs(&[lasting_update(resource, values)]).await
 }
 
 /// A broker validates the values and forwards them. A dedicated controller, which only withdraws values, does neither.

@@ -20,6 +20,7 @@ mod retention_round;
 
 pub(crate) use agent::{RoundOutcome, run_round};
 pub use cluster_vote::{BrokerReport, vote};
+pub(crate) use note::lasting_update;
 pub use peer_retention::{BrokerDisk, PeerRetention, first_retention, retention_in_use, retention_of_agents};
 pub(crate) use plan::remove_own_values;
 pub use plan::{ClusterChange, ClusterChangeKind, HeldValue, KeyChange, PropertyPlan, PropertyPlanner};

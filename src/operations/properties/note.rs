@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::{LiveValue, WantedProperties};
+use crate::kafka::{ConfigResource, ConfigUpdate};
 use crate::pki::Fingerprint;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,14 +35,25 @@ pub(super) const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 
 /// Stays where an agent has deleted a config. From 4.1 on, a starting node takes its dynamic configs from the last snapshot
 /// (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it has none at all by now. A reverted
-/// retention would then delete records again.
-pub(super) const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
+/// retention would then delete records again, and a removed cordon would return.
+const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
 
 /// The intent of a node's value that only repeats a value which was set by hand for the cluster.
 pub(super) const REPEATS_CLUSTER: &str = "cluster";
 
 /// The default of that key.
 pub(super) const NOTE_VALUE: &str = "2147483647";
+
+/// An update of the brokers' configs, whose deletions also hold after a restart.
+pub(crate) fn lasting_update<'a>(
+    resource: ConfigResource<'a>,
+    mut values: Vec<(&'a str, Option<String>)>,
+) -> ConfigUpdate<'a> {
+    if values.iter().any(|(_, value)| value.is_none()) {
+        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
+    }
+    ConfigUpdate { resource, values }
+}
 
 impl ValueNote {
     pub(super) fn new(author: ValueAuthor, intent: &str, value: &str) -> Self {

@@ -6,6 +6,7 @@
 //! This file does I/O.
 
 use crate::kafka::{ConfigResource, ConnectionError, KafkaConnection, NodeId};
+use crate::operations::properties::lasting_update;
 
 /// What this agent has found or configured in Kafka.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,7 +48,8 @@ impl BrokerCordon {
         let present = connection.dynamic_config(broker, KEY).await?;
         let (from, to) = if is_wanted { (None, Some(VALUE)) } else { (Some(VALUE), None) };
         if present.as_deref() == from {
-            connection.alter_config(ConfigResource::Node(broker), KEY, to).await?;
+            let update = lasting_update(ConfigResource::Node(broker), vec![(KEY, to.map(str::to_owned))]);
+            connection.alter_configs(&[update]).await?;
         }
         *self = wanted;
         Ok(())
