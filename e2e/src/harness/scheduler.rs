@@ -109,12 +109,12 @@ fn load_of_last_minute(averages: &str) -> usize {
     averages.split('.').next().and_then(|whole| whole.parse().ok()).unwrap_or_default()
 }
 
-fn read_stat() -> String {
+pub fn read_stat() -> String {
     fs::read_to_string("/proc/stat").unwrap_or_default()
 }
 
 /// The share of the CPU time between two texts of `/proc/stat` in the columns `nice` and `idle`.
-fn unused_percent(before: &str, after: &str) -> u64 {
+pub fn unused_percent(before: &str, after: &str) -> u64 {
     let ticks = |stat: &str| Vec::from_iter(stat.split_whitespace().skip(1).map_while(|one| one.parse::<u64>().ok()));
     let used = Vec::from_iter(ticks(after).into_iter().zip(ticks(before)).map(|(new, old)| new.saturating_sub(old)));
     let [_, nice, _, idle, ..] = used[..] else { return 0 };

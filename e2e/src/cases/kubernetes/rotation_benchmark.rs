@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use crate::bench::{BenchmarkFigure, percentile};
 use crate::cases::kubernetes::own_ca::{ROTATE_TO_OWN_CA, store_new_ca};
+use crate::harness::scheduler::{read_stat, unused_percent};
 use crate::kubernetes::SYSTEM_NAMESPACE;
 use crate::kubernetes::chart::DEDICATED;
 use crate::kubernetes::kafka::KafkaPods;
@@ -139,12 +140,16 @@ impl CommandCost {
         let log = kafka.context.folder.join("plugin.log");
         let mut command = kafka.plugin(arguments);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(append_to(&log)?);
+        let stat = read_stat();
         let started_at = Instant::now();
         let plugin = ChildProcess::spawn("the plugin", &mut command, &log)?;
         for line in BufReader::new(plugin.streams().1.context("the plugin has no output")?).lines() {
             kafka.context.note(format_args!("+{:.2} s {}", started_at.elapsed().as_secs_f64(), line?));
         }
         let duration = started_at.elapsed();
+        kafka
+            .context
+            .note(format_args!("the cores were idle for {} % of that time", unused_percent(&stat, &read_stat())));
 
         let has_succeeded = plugin.wait()?.success();
         kafka.context.verify_observed(
