@@ -127,7 +127,9 @@ impl<'a, 'b> LifeHistory<'a, 'b> {
         self.uninstall()?;
 
         self.release.git.values["settings"]["properties"] = json!({});
-        let outcome = self.take(&LifeStep::Install)?;
+        self.take(&LifeStep::Install)?;
+        // The first start has updated the note of the retention, and this one reads it.
+        let outcome = self.start_as_advised()?;
         self.write_property(for_ever)?;
         Ok(outcome)
     }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::cases::kubernetes::random_commits::life::copy::StartedCluster;
 use crate::cases::kubernetes::random_commits::life::disks::DiskFiles;
 use crate::cases::kubernetes::random_commits::objects::text;
+use crate::cases::retention::RETENTION_NOTE;
 
 pub(super) const KEY_RULE: &str = "the key of a CA is lost";
 pub(super) const DISK_RULE: &str = "init has changed a disk";
@@ -66,12 +67,10 @@ impl LifeChecker {
 /// `init` may only add files and update its notes, and only if it succeeds.
 /// A format would give `meta.properties` another directory id.
 pub(super) fn check_disk(before: &DiskFiles, after: &DiskFiles, has_succeeded: bool) -> Result<()> {
-    ensure!(
-        before.iter().all(|(path, content)| path.ends_with(ORIGIN_FILE)
-            || path.ends_with("kraftlet-disks.json")
-            || after.get(path) == Some(content)),
-        DISK_RULE
-    );
+    let is_note =
+        |path: &Path| [ORIGIN_FILE, "kraftlet-disks.json", RETENTION_NOTE].iter().any(|note| path.ends_with(note));
+    let changed = before.iter().find(|(path, content)| !is_note(path) && after.get(*path) != Some(content));
+    ensure!(changed.is_none(), "{DISK_RULE}: {:?}", changed.map(|(path, _)| path));
     ensure!(has_succeeded || before == after, "{DISK_RULE}, although it has refused");
     Ok(())
 }
