@@ -19,7 +19,8 @@ pub fn write_until_snapshots(cluster: &TestCluster) -> Result<()> {
     let before = cluster.pods().iter().map(newest).collect::<Result<Vec<_>>>()?;
 
     let node = cluster.first_broker()?;
-    let names = Vec::from_iter((0..100).map(|number| format!("padding-{number}")));
+    // One request is one batch. On a busy machine, a batch of 3 MB makes each new leader of the quorum time out.
+    let names = Vec::from_iter((0..10).map(|number| format!("padding-{number}")));
     wait::until("each node has written a snapshot", || {
         let value = format!("{}{}", cluster.programs.random_id()?, "x".repeat(30_000));
         let update = |name| ConfigUpdate {
