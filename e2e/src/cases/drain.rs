@@ -4,11 +4,13 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use kraftlet::kafka::ConfigResource;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
 use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
+use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
 use crate::wait;
@@ -21,6 +23,8 @@ const TOPIC: &str = "drained";
 const SMALL_TOPIC: &str = "compared";
 const SAFE_TO_REMOVE: &str = "/v1/safe-to-remove";
 const CORDON: &str = "cordoned.log.dirs";
+const THROTTLE_RATES: [&str; 2] = ["follower.replication.throttled.rate", "leader.replication.throttled.rate"];
+const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
 
 /// With 2 MB each.
 const PARTITIONS: u32 = 30;
@@ -43,9 +47,9 @@ pub(crate) fn cases() -> Vec<TestCase> {
             let cluster = &mut TestCluster::from_spec(context.testbed, &context.folder, &spec)?;
             drain(context, cluster)?;
             restore_broker(context, cluster)?;
+            verify_not_cordoned(context, cluster)?;
             rebalance(context, cluster)?;
             unregister_running_broker(context, cluster)?;
-            verify_not_cordoned(context, cluster)?;
             // Kafka 3.9 does not list fenced brokers.
             if release == "3.9.2" { Ok(()) } else { leave_registration(context, cluster) }
         })
@@ -77,9 +81,16 @@ fn move_replicas(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result
     expect_moves_reported(context, cluster)?;
     cluster.restart_all()?;
     expect_moves_reported(context, cluster)?;
+    context.verify("the topic is throttled after a restart", !throttled_replicas(cluster, "leader")?.is_empty())?;
+    expect_dynamic_keys(context, cluster, OTHER_POD, &THROTTLE_RATES)?;
+
+    write_until_snapshots(cluster)?;
     cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
     expect_drained(context, cluster)?;
     expect_safe_to_remove(context, cluster)?;
+    // Its snapshot has the rates.
+    restart_kafka(cluster, OTHER_POD)?;
+    expect_dynamic_keys(context, cluster, OTHER_POD, &[])?;
     cluster.stop_pod(POD)?;
     context.verify_that("the other broker has all records", cluster.client()?.consume(SMALL_TOPIC, RECORDS))?;
     let replicas = cluster.client()?.call(&["in-sync", TOPIC, "1", "60"])?.concat();
@@ -174,6 +185,12 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
             wait::holds(error.as_ref().is_some_and(|error| error.contains("cordoned")), || format!("{error:?}"))
         })?;
         cluster.client()?.call(&["alter", &cluster.node(OTHER_POD)?.id()?.to_string(), CORDON, "*"])?;
+
+        // As after a drain without a throttle.
+        let node = cluster.node(POD)?;
+        let broker = ConfigResource::Node(node.id()?.cast_signed().try_into()?);
+        let client = KraftletClient::read(&node.store_folder())?;
+        client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_config(broker, PLACEHOLDER, None).await)?;
         write_until_snapshots(cluster)?;
     }
     cluster.brokers()?.iter().try_for_each(|pod| cluster.node_mut(pod)?.sidecar.kill())?;
@@ -182,6 +199,25 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
     })?;
     cluster.brokers()?.iter().try_for_each(|pod| cluster.start_sidecar(pod))?;
     expect_dynamic_keys(context, cluster, POD, &[])
+}
+
+/// The broker's snapshot has the cordon, and its agent keeps running.
+fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    restart_kafka(cluster, POD)?;
+    cluster.wait_for_all_brokers()?;
+    let keys = cluster.client()?.call(&["dynamic", &cluster.node(POD)?.id()?.to_string()])?.concat();
+    let created = fill(cluster, "after-restart", 1, 0);
+    context.verify_observed(
+        "the broker takes a new partition after a restart",
+        created.is_ok() && !keys.iter().any(|key| key == CORDON),
+        format!("{created:?}, with the dynamic configs {keys:?}"),
+    )?;
+    run_tools(context, cluster, "kafka topics --delete --topic after-restart").map(drop)
+}
+
+fn restart_kafka(cluster: &mut TestCluster, pod: &str) -> Result<()> {
+    cluster.node_mut(pod)?.kafka.kill()?;
+    cluster.start_kafka(pod)
 }
 
 fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
@@ -213,7 +249,8 @@ fn expect_dynamic_keys(context: &CaseContext<'_>, cluster: &TestCluster, pod: &s
     let id = cluster.node(pod)?.id()?.to_string();
     context.eventually(&format!("the dynamic configurations of {pod} are {want:?}"), || {
         let mut keys = cluster.client()?.call(&["dynamic", &id])?.concat();
-        keys.retain(|key| !key.contains("_placeholder."));
+        keys.retain(|key| key != PLACEHOLDER);
+        keys.sort();
         wait::holds(keys == want, || format!("{keys:?}"))
     })
 }
@@ -226,20 +263,8 @@ fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluste
     context.eventually("the agent of an unregistered broker reports the remedy", || {
         node.agent()?.check_response_contains("/readyz", "if its registration was removed while it ran, delete its pod")
     })?;
-    cluster.node_mut(POD)?.kafka.kill()?;
-    cluster.start_kafka(POD)?;
+    restart_kafka(cluster, POD)?;
     cluster.wait_for_all_brokers()
-}
-
-/// Kafka has restarted from a snapshot that has the cordon, and its agent has kept running.
-fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
-    let keys = cluster.client()?.call(&["dynamic", &cluster.node(POD)?.id()?.to_string()])?.concat();
-    let created = fill(cluster, "after-restart", 1, 0);
-    context.verify_observed(
-        "the broker takes a new partition after a restart",
-        created.is_ok() && !keys.iter().any(|key| key == CORDON),
-        format!("{created:?}, with the dynamic configs {keys:?}"),
-    )
 }
 
 /// The broker stops before its drain.

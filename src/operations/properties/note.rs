@@ -35,7 +35,7 @@ pub(super) const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 
 /// Stays where an agent has deleted a config. From 4.1 on, a starting node takes its dynamic configs from the last snapshot
 /// (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it has none at all by now. A reverted
-/// retention would then delete records again, and a removed cordon would return.
+/// retention would then delete records again, and a removed cordon or throttle would return.
 const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
 
 /// The intent of a node's value that only repeats a value which was set by hand for the cluster.

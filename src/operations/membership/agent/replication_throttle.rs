@@ -18,6 +18,7 @@ use crate::kafka::{
     TopicReference,
 };
 use crate::operations::membership::throttled_replicas;
+use crate::operations::properties::lasting_update;
 
 /// By topic, each partition that is being moved with each of its new replicas.
 type MovingReplicas = BTreeMap<String, BTreeSet<(i32, NodeId)>>;
@@ -203,7 +204,7 @@ impl ReplicationThrottle {
 
         self.state = ThrottleState::InUse(None);
         let values = Vec::from(THROTTLE_RATE_KEYS.map(|key| (key, rate.map(|rate| rate.to_string()))));
-        let update = |broker| ConfigUpdate { resource: ConfigResource::Node(broker), values: values.clone() };
+        let update = |broker| lasting_update(ConfigResource::Node(broker), values.clone());
         leader.alter_configs(&brokers.into_iter().map(update).collect::<Vec<_>>()).await?;
         self.state = wanted;
         Ok(())
