@@ -147,9 +147,10 @@ impl CommandCost {
             kafka.context.note(format_args!("+{:.2} s {}", started_at.elapsed().as_secs_f64(), line?));
         }
         let duration = started_at.elapsed();
-        kafka
-            .context
-            .note(format_args!("the cores were idle for {} % of that time", unused_percent(&stat, &read_stat())));
+        kafka.context.note(format_args!(
+            "the cores were idle or niced for {} % of that time",
+            unused_percent(&stat, &read_stat())
+        ));
 
         let has_succeeded = plugin.wait()?.success();
         kafka.context.verify_observed(
