@@ -4,13 +4,11 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use kraftlet::kafka::ConfigResource;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
 use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::spec::{ClusterSpec, NodeLayout};
-use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
 use crate::wait;
@@ -187,10 +185,7 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
         cluster.client()?.call(&["alter", &cluster.node(OTHER_POD)?.id()?.to_string(), CORDON, "*"])?;
 
         // As after a drain without a throttle.
-        let node = cluster.node(POD)?;
-        let broker = ConfigResource::Node(node.id()?.cast_signed().try_into()?);
-        let client = KraftletClient::read(&node.store_folder())?;
-        client.query(&node.listener_at(9091)?, async |kafka| kafka.alter_config(broker, PLACEHOLDER, None).await)?;
+        cluster.client()?.call(&["alter", &id, PLACEHOLDER])?;
         write_until_snapshots(cluster)?;
     }
     cluster.brokers()?.iter().try_for_each(|pod| cluster.node_mut(pod)?.sidecar.kill())?;
@@ -204,15 +199,15 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
 /// The broker's snapshot has the cordon, and its agent keeps running.
 fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     restart_kafka(cluster, POD)?;
-    cluster.wait_for_all_brokers()?;
-    let keys = cluster.client()?.call(&["dynamic", &cluster.node(POD)?.id()?.to_string()])?.concat();
+    let id = cluster.node(POD)?.id()?.to_string();
+    let keys = wait::until("the broker serves again", || cluster.client()?.call(&["dynamic", &id]))?.concat();
     let created = fill(cluster, "after-restart", 1, 0);
     context.verify_observed(
         "the broker takes a new partition after a restart",
         created.is_ok() && !keys.iter().any(|key| key == CORDON),
         format!("{created:?}, with the dynamic configs {keys:?}"),
     )?;
-    run_tools(context, cluster, "kafka topics --delete --topic after-restart").map(drop)
+    cluster.client()?.call(&["delete", "after-restart"]).map(drop)
 }
 
 fn restart_kafka(cluster: &mut TestCluster, pod: &str) -> Result<()> {
