@@ -15,12 +15,12 @@
 pub mod adoption;
 pub mod conversion;
 pub mod diff;
+pub mod rounds;
+pub mod properties;
 pub mod membership;
 pub mod replacement;
 pub mod outage;
 pub mod recovery;
-pub mod rounds;
-pub mod properties;
 pub mod declarations;
 pub mod access;
 pub mod lag;
