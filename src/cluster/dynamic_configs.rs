@@ -31,6 +31,12 @@ pub struct ConfigTool {
     pub to_own_node: String,
 }
 
+/// A config without effect, which is set with every deletion of a broker's configs. From 4.1 on, a starting broker takes its
+/// dynamic configs from the last snapshot (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it
+/// has none at all by now. A reverted retention would then delete records again, and a removed cordon or store would return.
+pub const PLACEHOLDER_CONFIG: (&str, &str) =
+    ("listener.name.kraftlet_v1_placeholder.max.connection.creation.rate", "2147483647");
+
 /// kraftlet sets these while it moves replicas, and removes them afterwards.
 const TEMPORARY_KEYS: [&str; 3] =
     ["cordoned.log.dirs", "follower.replication.throttled.rate", "leader.replication.throttled.rate"];
@@ -183,7 +189,8 @@ impl ConfigTool {
 
     /// The command that deletes values of the cluster, or of the node in this pod.
     pub fn delete(&self, node_id: NodeId, source: ConfigSource, keys: &str) -> String {
-        self.alter(node_id, source, &format!("--delete-config {keys}"))
+        let (placeholder, value) = PLACEHOLDER_CONFIG;
+        self.alter(node_id, source, &format!("--delete-config {keys} {}", add_config(placeholder, value)))
     }
 
     fn alter(&self, node_id: NodeId, source: ConfigSource, change: &str) -> String {
@@ -273,6 +280,8 @@ mod tests {
     use crate::kafka::testing::config;
 
     const LOCATION: &str = "listener.name.a.ssl.keystore.location";
+    const ADD_PLACEHOLDER: &str =
+        "--add-config listener.name.kraftlet_v1_placeholder.max.connection.creation.rate=2147483647";
 
     fn overrides(roles: ProcessRoles, configs: &[NodeConfig], lines: Option<&str>) -> Vec<Finding> {
         let line = |(key, value)| PropertyLine::new(key, value, PropertyOrigin::Default);
@@ -282,10 +291,12 @@ mod tests {
         ConfigComparison { node_id: 7.try_into().unwrap(), roles, configs, wanted: wanted.as_deref(), tool }.overrides()
     }
 
-    /// `want` has the reason, `!` if it is harmful, and the end of the command.
+    /// `want` has the reason, `!` if it is harmful, and the end of the command without the placeholder.
     fn check(configs: &[NodeConfig], lines: Option<&str>, want: &[&str]) {
         let found = overrides(ProcessRoles::Broker, configs, lines).into_iter().map(|found| {
             let change = found.message.split_once("--entity-type brokers ").unwrap().1;
+            let is_deletion = change.contains("--delete-config");
+            let change = if is_deletion { change.strip_suffix(ADD_PLACEHOLDER).unwrap().trim_end() } else { change };
             format!("{}{} {change}", found.reason, if found.severity == Severity::Warning { "!" } else { "" })
         });
         assert_eq!(Vec::from_iter(found), want, "{configs:?} {lines:?}");
@@ -384,6 +395,8 @@ mod tests {
     fn long_message_keeps_its_command() {
         let key = "k".repeat(200);
         let found = overrides(ProcessRoles::Broker, &[config(&key, &[(Node, "=1"), (File, "=2")])], None);
-        assert!(BoundedText::new(&found[0].message).as_str().ends_with(&format!("--delete-config {key}")));
+        assert!(
+            BoundedText::new(&found[0].message).as_str().ends_with(&format!("--delete-config {key} {ADD_PLACEHOLDER}"))
+        );
     }
 }

@@ -91,8 +91,8 @@ pub use declared_topics::{DeclaredTopics, TopicSettings, is_topic_of_kafka};
 pub(crate) use denied_clients::needs_acls;
 pub use derived_properties::{RenderContext, client_lines, host_port, super_users};
 pub use dynamic_configs::{
-    ConfigComparison, ConfigTool, config_number, in_smallest_unit, keys_in_all_units, overridden_keys,
-    smallest_unit_key,
+    ConfigComparison, ConfigTool, PLACEHOLDER_CONFIG, config_number, in_smallest_unit, keys_in_all_units,
+    overridden_keys, smallest_unit_key,
 };
 pub use followed_users::FollowedUsers;
 pub use identity::{ClusterIdentity, IDENTITY_KEY};

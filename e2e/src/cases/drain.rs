@@ -1,9 +1,12 @@
 //! A broker leaves the settings, and its replicas are moved no faster than the throttle allows. Then it returns,
 //! and gets its share of them again.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use anyhow::Result;
+use kraftlet::cluster::PLACEHOLDER_CONFIG;
+use kraftlet::kafka::THROTTLE_RATE_KEYS;
 
 use crate::cases::doctor::expect_reasons;
 use crate::cluster::TestCluster;
@@ -21,8 +24,6 @@ const TOPIC: &str = "drained";
 const SMALL_TOPIC: &str = "compared";
 const SAFE_TO_REMOVE: &str = "/v1/safe-to-remove";
 const CORDON: &str = "cordoned.log.dirs";
-const THROTTLE_RATES: [&str; 2] = ["follower.replication.throttled.rate", "leader.replication.throttled.rate"];
-const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
 
 /// With 2 MB each.
 const PARTITIONS: u32 = 30;
@@ -80,14 +81,14 @@ fn move_replicas(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result
     cluster.restart_all()?;
     expect_moves_reported(context, cluster)?;
     context.verify("the topic is throttled after a restart", !throttled_replicas(cluster, "leader")?.is_empty())?;
-    expect_dynamic_keys(context, cluster, OTHER_POD, &THROTTLE_RATES)?;
+    expect_dynamic_keys(context, cluster, OTHER_POD, &THROTTLE_RATE_KEYS)?;
 
     write_until_snapshots(cluster)?;
     cluster.edit_settings(|text| text.replace(&throttle(1), &throttle(100 * BYTES_PER_SECOND)))?;
     expect_drained(context, cluster)?;
     expect_safe_to_remove(context, cluster)?;
     // Its snapshot has the rates.
-    restart_kafka(cluster, OTHER_POD)?;
+    cluster.restart_kafka(OTHER_POD)?;
     expect_dynamic_keys(context, cluster, OTHER_POD, &[])?;
     cluster.stop_pod(POD)?;
     context.verify_that("the other broker has all records", cluster.client()?.consume(SMALL_TOPIC, RECORDS))?;
@@ -185,7 +186,7 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
         cluster.client()?.call(&["alter", &cluster.node(OTHER_POD)?.id()?.to_string(), CORDON, "*"])?;
 
         // As after a drain without a throttle.
-        cluster.client()?.call(&["alter", &id, PLACEHOLDER])?;
+        cluster.client()?.call(&["alter", &id, PLACEHOLDER_CONFIG.0])?;
         write_until_snapshots(cluster)?;
     }
     cluster.brokers()?.iter().try_for_each(|pod| cluster.node_mut(pod)?.sidecar.kill())?;
@@ -198,7 +199,7 @@ fn restore_broker(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Resul
 
 /// The broker's snapshot has the cordon, and its agent keeps running.
 fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
-    restart_kafka(cluster, POD)?;
+    cluster.restart_kafka(POD)?;
     let id = cluster.node(POD)?.id()?.to_string();
     let keys = wait::until("the broker serves again", || cluster.client()?.call(&["dynamic", &id]))?.concat();
     let created = fill(cluster, "after-restart", 1, 0);
@@ -208,11 +209,6 @@ fn verify_not_cordoned(context: &CaseContext<'_>, cluster: &mut TestCluster) -> 
         format!("{created:?}, with the dynamic configs {keys:?}"),
     )?;
     cluster.client()?.call(&["delete", "after-restart"]).map(drop)
-}
-
-fn restart_kafka(cluster: &mut TestCluster, pod: &str) -> Result<()> {
-    cluster.node_mut(pod)?.kafka.kill()?;
-    cluster.start_kafka(pod)
 }
 
 fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
@@ -243,10 +239,9 @@ fn rebalance(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
 fn expect_dynamic_keys(context: &CaseContext<'_>, cluster: &TestCluster, pod: &str, want: &[&str]) -> Result<()> {
     let id = cluster.node(pod)?.id()?.to_string();
     context.eventually(&format!("the dynamic configurations of {pod} are {want:?}"), || {
-        let mut keys = cluster.client()?.call(&["dynamic", &id])?.concat();
-        keys.retain(|key| key != PLACEHOLDER);
-        keys.sort();
-        wait::holds(keys == want, || format!("{keys:?}"))
+        let keys = cluster.client()?.call(&["dynamic", &id])?.concat();
+        let found = BTreeSet::from_iter(keys.iter().map(String::as_str).filter(|key| *key != PLACEHOLDER_CONFIG.0));
+        wait::holds(found == want.iter().copied().collect(), || format!("{keys:?}"))
     })
 }
 
@@ -258,7 +253,7 @@ fn unregister_running_broker(context: &CaseContext<'_>, cluster: &mut TestCluste
     context.eventually("the agent of an unregistered broker reports the remedy", || {
         node.agent()?.check_response_contains("/readyz", "if its registration was removed while it ran, delete its pod")
     })?;
-    restart_kafka(cluster, POD)?;
+    cluster.restart_kafka(POD)?;
     cluster.wait_for_all_brokers()
 }
 

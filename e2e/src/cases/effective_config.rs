@@ -13,6 +13,7 @@ use crate::cluster::TestCluster;
 use crate::cluster::node::TestNode;
 use crate::cluster::settings::SmallLayout::Dedicated;
 use crate::cluster::settings::{LOCAL_CA, small_cluster};
+use crate::cluster::snapshots::write_until_snapshots;
 use crate::cluster::tools::run_tools;
 use crate::harness::case::{CaseContext, CaseTag, TestCase};
 use crate::kraftlet_client::KraftletClient;
@@ -23,6 +24,7 @@ use crate::{repository, wait};
 const TOPIC: &str = "orders";
 const CONTROLLER: &str = "demo-0";
 const BROKER: &str = "broker-0";
+const KEYSTORE: &str = "listener.name.client.ssl.keystore.location";
 
 /// The usual mapping rule, tiered storage, and a plug-in with the node's keystore. The engine of tiered storage's
 /// clients reports to a folder of its own.
@@ -86,7 +88,7 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
     let (broker, controller) = (cluster.node(BROKER)?, cluster.node(CONTROLLER)?);
     let copy = context.folder.join("copy.pem");
     fs::copy(broker.store_folder().join("keystore.pem"), &copy)?;
-    set_dynamic(broker, 9091, "listener.name.client.ssl.keystore.location", &copy.display().to_string())?;
+    set_dynamic(broker, 9091, KEYSTORE, &copy.display().to_string())?;
     set_dynamic(controller, 9093, "num.io.threads", "5")?;
     cluster.edit_settings(|text| text.replace("  broker:\n", "  broker:\n    min.insync.replicas: \"2\"\n"))?;
     expect_min_isr(context, &cluster, "2")?;
@@ -101,13 +103,23 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
     let messages: Vec<String> = messages.collect::<Result<_>>()?;
     expect_min_isr(context, &cluster, "1")?;
     only_effective_changes_need_a_restart(context, &cluster)?;
+    write_until_snapshots(&cluster)?;
     for message in messages {
         run_printed_command(context, &cluster, &message)?;
     }
     for (node, reason) in reported {
         expect_no_condition(context, node, reason)?;
     }
-    expect_min_isr(context, &cluster, "2")
+    expect_min_isr(context, &cluster, "2")?;
+    deleted_store_stays_deleted(context, &mut cluster)
+}
+
+/// The broker's last snapshot has the dynamic keystore, which was the broker's only dynamic config.
+fn deleted_store_stays_deleted(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+    cluster.restart_kafka(BROKER)?;
+    let keys = cluster.client()?.call(&["dynamic", &cluster.node(BROKER)?.id()?.to_string()])?.concat();
+    let is_deleted = !keys.iter().any(|key| key == KEYSTORE);
+    context.verify_observed("the deleted keystore does not return after a restart", is_deleted, keys.join(", "))
 }
 
 fn nodes_work_with_mapping_rules(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {

@@ -4,6 +4,7 @@
 use std::fs;
 
 use anyhow::Result;
+use kraftlet::cluster::PLACEHOLDER_CONFIG;
 use kraftlet::kafka::{ConfigResource, ConfigUpdate, THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 
 use crate::cases::doctor::expect_reasons;
@@ -133,10 +134,13 @@ fn forgotten_throttle(context: &CaseContext<'_>, cluster: &mut TestCluster) -> R
         context.verify_observed(&format!("doctor prints {text:?}"), output.contains(text), &output)?;
     }
     // As in docs/reference/repairs.md.
-    for (kind, name, keys) in [("brokers", BROKER_ID, THROTTLE_RATE_KEYS), ("topics", TOPIC, THROTTLED_REPLICAS_KEYS)] {
+    let delete = |kind: &str, name: &str, keys: [&str; 2], additions: &[&str]| {
         let flags = ["--alter", "--entity-type", kind, "--entity-name", name, "--delete-config", &keys.join(",")];
-        run_tool(context, cluster, "ConfigCommand", &flags)?;
-    }
+        run_tool(context, cluster, "ConfigCommand", &[&flags, additions].concat())
+    };
+    let (placeholder, value) = PLACEHOLDER_CONFIG;
+    delete("brokers", BROKER_ID, THROTTLE_RATE_KEYS, &["--add-config", &format!("{placeholder}={value}")])?;
+    delete("topics", TOPIC, THROTTLED_REPLICAS_KEYS, &[])?;
     expect_reasons(context, cluster, &[], &reasons).map(drop)
 }
 

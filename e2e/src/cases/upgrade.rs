@@ -212,10 +212,7 @@ fn make_quorum_dynamic(context: &CaseContext<'_>, cluster: &mut TestCluster) -> 
 
 fn restart(context: &CaseContext<'_>, cluster: &mut TestCluster, pod: &str) -> Result<()> {
     context.note(format_args!("restarting {pod}"));
-    cluster.stop_pod(pod)?;
-    cluster.start_pod(pod)?;
-    cluster.wait_for_all_brokers()?;
-    cluster.client()?.wait_caught_up(&cluster.voter_ids()?)
+    cluster.restart_pod(pod)
 }
 
 /// Gives an order until its result contains `want`: an agent that has just started does not know the leader yet.

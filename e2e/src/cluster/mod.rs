@@ -9,6 +9,7 @@ pub mod node;
 pub mod files;
 pub mod settings;
 pub mod tools;
+mod restarts;
 pub mod snapshots;
 pub mod recovery;
 pub mod training;
@@ -298,20 +299,6 @@ impl TestCluster {
         self.init(pod)?;
         self.start_sidecar(pod)?;
         self.start_kafka(pod)
-    }
-
-    /// Kills every Kafka and every running sidecar, and starts them again. They then know only what is on the disks.
-    pub fn restart_all(&mut self) -> Result<()> {
-        for pod in self.pods() {
-            let node = self.node_mut(&pod)?;
-            node.kafka.kill()?;
-            if node.sidecar.pid().is_ok() {
-                node.sidecar.kill()?;
-                self.start_sidecar(&pod)?;
-            }
-        }
-        self.start_all()?;
-        self.wait_for_all_brokers()
     }
 
     pub fn wait_for_all_brokers(&self) -> Result<()> {

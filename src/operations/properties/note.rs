@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{LiveValue, WantedProperties};
+use crate::cluster::{LiveValue, PLACEHOLDER_CONFIG, WantedProperties};
 use crate::kafka::{ConfigResource, ConfigUpdate};
 use crate::pki::Fingerprint;
 
@@ -33,11 +33,6 @@ pub(super) const NOTE_PREFIX: &str = "listener.name.kraftlet_v1_";
 /// One of the few keys of a listener that Kafka also accepts for the whole cluster.
 pub(super) const NOTE_SUFFIX: &str = ".max.connection.creation.rate";
 
-/// Stays where an agent has deleted a config. From 4.1 on, a starting node takes its dynamic configs from the last snapshot
-/// (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it has none at all by now. A reverted
-/// retention would then delete records again, and a removed cordon or throttle would return.
-const PLACEHOLDER: &str = "listener.name.kraftlet_v1_placeholder.max.connection.creation.rate";
-
 /// The intent of a node's value that only repeats a value which was set by hand for the cluster.
 pub(super) const REPEATS_CLUSTER: &str = "cluster";
 
@@ -50,7 +45,8 @@ pub(crate) fn lasting_update<'a>(
     mut values: Vec<(&'a str, Option<String>)>,
 ) -> ConfigUpdate<'a> {
     if values.iter().any(|(_, value)| value.is_none()) {
-        values.push((PLACEHOLDER, Some(NOTE_VALUE.to_owned())));
+        let (placeholder, value) = PLACEHOLDER_CONFIG;
+        values.push((placeholder, Some(value.to_owned())));
     }
     ConfigUpdate { resource, values }
 }

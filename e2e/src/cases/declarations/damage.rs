@@ -25,14 +25,14 @@ pub(super) fn prepare_loss(context: &CaseContext<'_>, cluster: &TestCluster) -> 
 
 /// After this, the controllers of these pods lack the logins too. The leader is another node.
 pub(super) fn complete_loss(cluster: &mut TestCluster, pods: &[&str]) -> Result<()> {
-    pods.iter().try_for_each(|pod| restart(cluster, pod))?;
+    pods.iter().try_for_each(|pod| cluster.restart_pod(pod))?;
     write_until_snapshots(cluster)?;
-    pods.iter().try_for_each(|pod| restart(cluster, pod))?;
+    pods.iter().try_for_each(|pod| cluster.restart_pod(pod))?;
     wait::until("an intact controller leads", || {
         let leader = cluster.pod_of(cluster.client()?.leader()?)?;
         let is_damaged = pods.contains(&leader.as_str());
         if is_damaged {
-            restart(cluster, &leader)?;
+            cluster.restart_pod(&leader)?;
         }
         wait::holds(!is_damaged, || leader)
     })
@@ -53,21 +53,4 @@ pub(super) fn crash(context: &CaseContext<'_>, cluster: &mut TestCluster, pods: 
             .verify_that(&format!("{pod} crashes"), kafka.check_logged(0, &["Unable to find credential to delete"]))?;
     }
     Ok(())
-}
-
-/// Restarts Kafka, and replaces the whole pod if it has a sidecar.
-pub(super) fn restart(cluster: &mut TestCluster, pod: &str) -> Result<()> {
-    let node = cluster.node_mut(pod)?;
-    let lines = node.kafka.log_lines();
-    if node.sidecar.pid().is_ok() {
-        cluster.stop_pod(pod)?;
-        cluster.start_pod(pod)?;
-    } else {
-        node.kafka.stop()?;
-        cluster.start_kafka(pod)?;
-    }
-    let kafka = &cluster.node(pod)?.kafka;
-    wait::until("Kafka has started", || kafka.check_logged(lines, &["Kafka Server started"]))?;
-    cluster.wait_for_all_brokers()?;
-    cluster.client()?.wait_caught_up(&cluster.voter_ids()?)
 }

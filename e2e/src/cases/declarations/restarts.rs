@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result};
 
-use crate::cases::declarations::damage::{TOOL, VISITED_FIRST, complete_loss, crash, prepare_loss, restart};
+use crate::cases::declarations::damage::{TOOL, VISITED_FIRST, complete_loss, crash, prepare_loss};
 use crate::cases::declarations::declaring_cluster::DeclaringCluster;
 use crate::cases::declarations::users::set_by_hand;
 use crate::cases::sasl::login::SaslConnection;
@@ -22,7 +22,7 @@ pub(super) fn logins_survive(context: &CaseContext<'_>, release: &str) -> Result
     let declaring = &mut DeclaringCluster::start(context, release, SmallLayout::Combined(3))?;
     change_and_remove(declaring)?;
     for pod in declaring.cluster.pods() {
-        restart(&mut declaring.cluster, &pod)?;
+        declaring.cluster.restart_pod(&pod)?;
         for (user, password) in USERS.into_iter().chain([TOOL]) {
             context.verify(&format!("{user} logs in at {pod}"), logs_in_at(declaring, &pod, user, password)?)?;
         }
@@ -44,7 +44,7 @@ pub(super) fn upgrade_repairs_damage(context: &CaseContext<'_>) -> Result<()> {
     follow_changelog(declaring)?;
     declaring.cluster.programs.kraftlet = present;
     for pod in declaring.cluster.pods().iter().rev() {
-        restart(&mut declaring.cluster, pod)?;
+        declaring.cluster.restart_pod(pod)?;
     }
     expect_logins(declaring, &USERS)?;
     expect_lost(declaring, DAMAGED, Some("1 principal (tool)"))?;
@@ -53,7 +53,7 @@ pub(super) fn upgrade_repairs_damage(context: &CaseContext<'_>) -> Result<()> {
     declaring.tools(&set_by_hand(TOOL.0, TOOL.1))?;
     expect_logins(declaring, &[("ann", "a4"), TOOL])?;
     expect_lost(declaring, DAMAGED, None)?;
-    restart(&mut declaring.cluster, DAMAGED)?;
+    declaring.cluster.restart_pod(DAMAGED)?;
     expect_logins(declaring, &[("ann", "a4"), TOOL])?;
     context.verify("the removed user stays out", !logs_in_at(declaring, DAMAGED, "bob", "b1")?)
 }

@@ -116,11 +116,11 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
             messages += &result.messages;
         }
         let is_final = !is_interrupted(&result) && !waits_for_drain(&result);
-        let former = self.rendered.clone();
+        let diff_verdict = is_final.then(|| diff_rule::check(&self.release, [&self.rendered, &rendered], &result));
         if result.is_applied {
             self.check_effects(commit, &good_values, &rendered, &messages).context(EFFECT_RULE)?;
             self.former_values = good_values;
-            self.rendered = rendered.clone();
+            self.rendered = rendered;
         } else {
             if is_final {
                 check_refusal(commit, &result.messages)?;
@@ -129,9 +129,7 @@ impl<'a, 'b> CommitHistory<'a, 'b> {
             outcome = self.revert(&rendered).context(REVERT_RULE)?;
         }
         // This comes last, because a fault in the chart that breaks another rule often breaks this one too.
-        if is_final {
-            diff_rule::check(&self.release, [&former, &rendered], &result).context(DIFF_RULE)?;
-        }
+        diff_verdict.transpose().context(DIFF_RULE)?;
         self.settled = self.stored.clone();
         Ok((outcome, messages))
     }
