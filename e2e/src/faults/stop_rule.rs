@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::faults::history::{Entry, Event, History, QUORUM, ReplicaSet};
 use crate::faults::outages::{Outage, OutageSubject, SILENCE_UNKNOWN_FOR, outages};
+use crate::faults::steps::Fault;
 
 /// A broker that responds to the client may learn of a change later than the one that responds to an agent.
 const METADATA_DELAY: Duration = Duration::from_secs(2);
@@ -38,10 +39,21 @@ pub fn unsafe_stops(history: &History) -> Vec<(&Entry, String)> {
         let last_commit = commits.iter().rfind(|period| period.end <= entry.from);
         let last_commit_at = last_commit.map(|period| period.start).unwrap_or_default();
         let permission = Permission { entry, node, outages: &outages, last_write_at, last_commit_at };
-        let cost = descriptions.values().find_map(|all| permission.cost(all));
+        let is_stalled = is_stalled_by_clock(history, last_commit_at, entry.from);
+        let mut working = descriptions.iter().filter(|(name, _)| !(is_stalled && *name == QUORUM));
+        let cost = working.find_map(|(_, all)| permission.cost(all));
         found.extend(cost.map(|cost| (entry, format!("the stop of {pod} is permitted, but {cost}"))));
     }
     found
+}
+
+/// A leader times the linger of a batch by its wall clock (`BatchAccumulator.maybeResetLinger`). If the clock is set back during
+/// one, the quorum commits nothing until the clock has caught up, although Kafka lists all voters as caught up.
+fn is_stalled_by_clock(history: &History, last_commit_at: Duration, at: Duration) -> bool {
+    let is_step_back = |entry: &Entry| matches!(entry.event, Event::Struck(Fault::ClockStep { seconds: ..0, .. }));
+    let mut steps = history.entries.iter().filter(|entry| is_step_back(entry));
+    last_commit_at + SILENCE_UNKNOWN_FOR < at
+        && steps.any(|step| step.to.abs_diff(last_commit_at) < SILENCE_UNKNOWN_FOR)
 }
 
 /// The periods in which the high watermark of the quorum has risen.
@@ -132,7 +144,7 @@ mod tests {
     use crate::faults::history::Event::{KafkaEnded, KafkaStarted, Mended, StopPermitted, Stopped, Struck};
     use crate::faults::history::Observation;
     use crate::faults::impairment::Impairment;
-    use crate::faults::steps::{Container, Direction, Fault};
+    use crate::faults::steps::{Container, Direction};
     use crate::faults::testing::{history, kill, observation, pod};
 
     /// Kafka responds each second. From second 20 to 39 it reports the nodes in `lagging` as out of sync.
@@ -146,6 +158,16 @@ mod tests {
             ([(_, message)], Some(want)) if message.contains(want) => {}
             _ => panic!("{events:?}: found {found:?}; want {want:?}"),
         }
+    }
+
+    /// A quorum of three voters that has committed further records, without partitions.
+    fn quorum_after(commits: u64, lagging: &[i32]) -> Event {
+        let mut quorum = observation(3, lagging).quorum.unwrap();
+        quorum.high_watermark += commits.cast_signed();
+        for voter in quorum.voters.iter_mut().filter(|voter| !lagging.contains(&voter.id)) {
+            voter.log_end_offset += commits.cast_signed();
+        }
+        Event::Observed(Observation { quorum: Some(quorum), partitions: Vec::new(), ..observation(3, &[]) })
     }
 
     #[test]
@@ -215,20 +237,26 @@ mod tests {
 
     #[test]
     fn restarted_voter_counts_once_the_quorum_commits() {
-        let violations = |commits_each_second: i64| {
-            let observe = |at: u64| {
-                let mut quorum = observation(3, &[0]).quorum.unwrap();
-                let committed = commits_each_second * i64::try_from(at).unwrap();
-                quorum.high_watermark += committed;
-                quorum.voters[1..].iter_mut().for_each(|voter| voter.log_end_offset += committed);
-                let observed = Observation { quorum: Some(quorum), partitions: Vec::new(), ..observation(3, &[]) };
-                (at, Event::Observed(observed))
-            };
+        let violations = |commits_each_second: u64| {
+            let observe = |at: u64| (at, quorum_after(commits_each_second * at, &[0]));
             let events = [(1, KafkaEnded(pod(1))), (5, KafkaStarted(pod(1))), (15, StopPermitted(pod(1)))];
             unsafe_stops(&history(3, (6..30).map(observe).chain(events))).len()
         };
         assert_eq!(violations(0), 0);
         assert_eq!(violations(2), 1);
+    }
+
+    #[test]
+    fn quorum_that_a_clock_step_has_stalled_needs_no_voter() {
+        let violations = |seconds: i32, last_commit_at: u64| {
+            let observe = |at: u64| (at, quorum_after(at.min(last_commit_at), &[]));
+            let step = Struck(Fault::ClockStep { pod: pod(0), seconds });
+            let events = [(20, step), (40, Struck(kill(1))), (45, StopPermitted(pod(2)))];
+            unsafe_stops(&history(3, (0..60).map(observe).chain(events))).len()
+        };
+        assert_eq!(violations(-120, 21), 0);
+        assert_eq!(violations(-120, 60), 1);
+        assert_eq!(violations(120, 21), 1);
     }
 
     #[test]

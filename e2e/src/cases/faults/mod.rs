@@ -132,7 +132,7 @@ fn negative_controls(context: &CaseContext<'_>) -> Result<()> {
     })
 }
 
-/// Kafka then reports fetches in the leader's future. The quorum still commits, so it needs its remaining voters.
+/// Kafka then reports fetches in the leader's future. The quorum nearly always still commits, so it needs its remaining voters.
 fn leader_clock_set_back(_: &CaseContext<'_>, _: &ProcessSystem, driver: &mut Driver<'_, '_>) -> Result<()> {
     let leader = driver.leader()?;
     let follower = follower(driver)?;
