@@ -51,10 +51,11 @@ pub(super) fn run(kafka: &mut KafkaPods<'_>) -> Result<()> {
     commit(kafka, &reader, "")?;
     expect_rights(kafka, &reader, &[], &[PRODUCER])?;
     kafka.expect_healthy()?;
-    let acls = kafka.in_kafka("events-0", "/run/kraftlet/kafka acls --list")?;
-    let is_right = acls.contains("principal=User:CN=access.load") && !acls.contains("orders");
-    kafka.context.verify_observed("the ACLs by hand stay, and none of the removed rights", is_right, &acls)?;
-    kafka.context.note(acls);
+    // While an agent restarts, the leader closes `orders` as a precaution. It undoes that in its next round.
+    kafka.context.eventually("the ACLs by hand stay, and none of the removed rights", || {
+        let acls = kafka.in_kafka("events-0", "/run/kraftlet/kafka acls --list")?;
+        wait::holds(acls.contains("principal=User:CN=access.load") && !acls.contains("orders"), || acls)
+    })?;
     wait::poll(3 * LIFETIME, "three lifetimes have passed", || {
         Ok(wait::holds(started_at.elapsed() > 3 * LIFETIME, String::new))
     })?;

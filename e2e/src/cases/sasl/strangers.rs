@@ -50,7 +50,7 @@ const TABLE: &[(&str, &str, Login, [bool; 2])] = &[
     ("the file in trust",      "PARTNER",  Login::Certificate("billing", "orders"),     [true, false]),
     ("the file in trust",      "PARTNER",  Login::Certificate("demo-node", "orders"),   [false, false]),
     ("one entry of several",   "COMPANY",  Login::Certificate("former", "orders"),      [true, false]),
-    ("the last entry",         "COMPANY",  Login::Certificate("audit", "payments"),     [true, true]),
+    ("the last entry",         "COMPANY",  Login::Certificate("audit", "payments"),     [true, false]),
     ("the last entry",         "COMPANY",  Login::Certificate("billing", "payments"),   [false, false]),
     ("nothing",                "LOGIN",    Login::Plain("shop", PASSWORD),              [true, true]),
     ("nothing",                "LOGIN",    Login::Plain("shop", "wrong"),               [false, false]),
@@ -269,8 +269,6 @@ fn start_cluster(context: &CaseContext<'_>, node: &mut GuideNode) -> Result<()> 
 
 fn take_access_away(context: &CaseContext<'_>, node: &mut GuideNode) -> Result<()> {
     let company = json!([node.localized("/etc/pki/root.crt")]);
-    let is_admitted = commit(node, |settings| remove_entry(settings, "User:CN=audit"))?;
-    context.verify("the rules refuse the removal of the last entry", !is_admitted)?;
     if node.settings["certificates"]["node"]["trust"] != company {
         let is_admitted = commit(node, |settings| settings["certificates"]["node"]["trust"] = company)?;
         context.verify("the rules refuse the company's CA in the nodes' trust", !is_admitted)?;
@@ -278,6 +276,7 @@ fn take_access_away(context: &CaseContext<'_>, node: &mut GuideNode) -> Result<(
 
     let is_admitted = commit(node, |settings| {
         remove_entry(settings, "User:CN=former");
+        remove_entry(settings, "User:CN=audit");
         settings["certificates"]["partner"]["trust"] = json!([]);
         settings["scramUsers"] = json!([]);
         let line = &mut settings["properties"]["all"]["listener.name.login.plain.sasl.jaas.config"];
