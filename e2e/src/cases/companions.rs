@@ -8,6 +8,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use regex::Regex;
 
+use crate::cases::approvals::{expect_message, printed_approval, set_approvals};
 use crate::cases::kubernetes::clients::connect_jars;
 use crate::cases::rights::expect_in_force;
 use crate::cluster::TestCluster;
@@ -86,14 +87,20 @@ fn run(context: &CaseContext<'_>) -> Result<()> {
     })?;
     drop(worker);
 
-    programs.commit_retention(MONTH_MS, HOUR_MS, "prices")?;
+    programs.commit_retention(MONTH_MS, HOUR_MS)?;
+    let held = expect_message(context, programs.cluster.first_broker()?, "deletes records")?;
+    set_approvals(&programs.cluster, printed_approval(&held)?)?;
+    programs.expect_retention("prices", HOUR_MS)?;
+
     let sides =
         programs.properties_of("mirror-reader", "source.")? + &programs.properties_of("mirror-writer", "target.")?;
     fs::write(context.folder.join("mirror"), sides + WORKER + MIRROR + &block_of_guide("properties")?)?;
     let _mirror = programs.spawn("mirror", &["org.apache.kafka.connect.mirror.MirrorMaker", "mirror"])?;
     context
         .eventually("MirrorMaker copies records, partitions and configs", || programs.call("mirrored", "exporter"))?;
-    programs.commit_retention(HOUR_MS, MONTH_MS, "source.prices")?;
+    programs.commit_retention(HOUR_MS, MONTH_MS)?;
+    // The copy keeps the hour if MirrorMaker has copied that value.
+    programs.expect_retention("source.prices", MONTH_MS)?;
 
     for name in ["streams", "connect", "mirror"] {
         let log = fs::read_to_string(context.folder.join(format!("{name}.log")))?;
@@ -136,14 +143,17 @@ impl<'a> Companions<'a> {
         Ok(Self { context, cluster, jars })
     }
 
-    /// Waits until the `topic` has the new value. It does not get that if MirrorMaker has copied the old one.
-    fn commit_retention(&self, old: &str, new: &str, topic: &str) -> Result<()> {
-        self.cluster.edit_settings(|text| text.replace(old, new))?;
+    /// An approval has its values in quotes, and so stays as it is.
+    fn commit_retention(&self, old: &str, new: &str) -> Result<()> {
+        self.cluster.edit_settings(|text| text.replace(&format!(".ms: {old}"), &format!(".ms: {new}")))
+    }
+
+    fn expect_retention(&self, topic: &str, want: &str) -> Result<()> {
         let broker = self.cluster.first_broker()?;
         let client = KraftletClient::read(&broker.store_folder())?;
-        self.context.eventually(&format!("{topic} has the retention {new}"), || {
+        self.context.eventually(&format!("{topic} has the retention {want}"), || {
             let found = client.topic_config(&broker.listener_at(9091)?, topic, "retention.ms")?;
-            wait::holds(found == new, || found)
+            wait::holds(found == want, || found)
         })
     }
 
