@@ -110,8 +110,7 @@ fn list(objects: &[Value], count: usize) -> Value {
     json!({"apiVersion": "v1", "kind": "List", "items": in_namespaces(objects, count)})
 }
 
-/// The injection copies these variables to both containers of the agent. Both inputs have more than the 256 properties
-/// that it checks: with only one above that limit, the larger input would be the faster one.
+/// The injection copies these variables to both containers of the agent.
 fn with_variables(objects: &[Value], count: usize) -> String {
     let variable = |index| json!({"name": format!("KAFKA_PLUGIN_KEY_{index}"), "value": "1"});
     let mut objects = objects.to_vec();

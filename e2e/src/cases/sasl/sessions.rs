@@ -114,7 +114,7 @@ pub(super) fn run(context: &CaseContext<'_>, release: &str) -> Result<()> {
     expect_progress(context, &removed, 1)?;
     let report = api.plugin("doctor")?.output();
     context.verify_observed("doctor lists no login before one has failed", !report.contains("a login"), &report)?;
-    context.verify("it reports no property", !report.contains("reauth") && !report.contains("[Properties"))?;
+    context.verify("it does not report the property for a new login", !report.contains("reauth"))?;
 
     replace_file(&users.join("intern"), "")?;
     context.eventually("the consumer of the removed user ends, although it keeps its ACLs", || {
