@@ -33,7 +33,7 @@ pub struct ConfigTool {
 
 /// A config without effect, which is set with every deletion of a broker's configs. From 4.1 on, a starting broker takes its
 /// dynamic configs from the last snapshot (`DynamicBrokerConfig.readDynamicBrokerConfigsFromSnapshot`), and keeps them if it
-/// has none at all by now. A reverted retention would then delete records again, and a removed cordon or store would return.
+/// has none at all by now. A reverted retention would then delete records again, and a removed cordon would return.
 pub const PLACEHOLDER_CONFIG: (&str, &str) =
     ("listener.name.kraftlet_v1_placeholder.max.connection.creation.rate", "2147483647");
 

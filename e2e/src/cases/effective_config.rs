@@ -24,6 +24,7 @@ use crate::{repository, wait};
 const TOPIC: &str = "orders";
 const CONTROLLER: &str = "demo-0";
 const BROKER: &str = "broker-0";
+const THREADS: &str = "num.io.threads";
 const KEYSTORE: &str = "listener.name.client.ssl.keystore.location";
 
 /// The usual mapping rule, tiered storage, and a plug-in with the node's keystore. The engine of tiered storage's
@@ -85,11 +86,13 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
     cluster.start_sidecars()?;
     plugin_clients_reload_or_are_reported(context, &cluster)?;
 
+    wait_until_properties_observed(context, &cluster)?;
     let (broker, controller) = (cluster.node(BROKER)?, cluster.node(CONTROLLER)?);
     let copy = context.folder.join("copy.pem");
     fs::copy(broker.store_folder().join("keystore.pem"), &copy)?;
     set_dynamic(broker, 9091, KEYSTORE, &copy.display().to_string())?;
-    set_dynamic(controller, 9093, "num.io.threads", "5")?;
+    set_dynamic(broker, 9091, THREADS, "5")?;
+    set_dynamic(controller, 9093, THREADS, "5")?;
     cluster.edit_settings(|text| text.replace("  broker:\n", "  broker:\n    min.insync.replicas: \"2\"\n"))?;
     expect_min_isr(context, &cluster, "2")?;
     run_tools(
@@ -98,12 +101,17 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
         "kafka configs --alter --entity-type brokers --entity-default --add-config min.insync.replicas=1",
     )?;
 
-    let reported = [(broker, "MinIsrOverridden"), (broker, "StoreOverridden"), (controller, "PropertyOverridden")];
+    let reported = [
+        (broker, "MinIsrOverridden"),
+        (broker, "StoreOverridden"),
+        (broker, "PropertyOverridden"),
+        (controller, "PropertyOverridden"),
+    ];
     let messages = reported.iter().map(|(node, reason)| expect_condition(context, node, reason));
     let messages: Vec<String> = messages.collect::<Result<_>>()?;
     expect_min_isr(context, &cluster, "1")?;
     only_effective_changes_need_a_restart(context, &cluster)?;
-    write_until_snapshots(&cluster)?;
+    snapshot_overrides(context, &cluster)?;
     for message in messages {
         run_printed_command(context, &cluster, &message)?;
     }
@@ -111,15 +119,37 @@ fn overrides(context: &CaseContext<'_>) -> Result<()> {
         expect_no_condition(context, node, reason)?;
     }
     expect_min_isr(context, &cluster, "2")?;
-    deleted_store_stays_deleted(context, &mut cluster)
+    deleted_overrides_stay_deleted(context, &mut cluster)
 }
 
-/// The broker's last snapshot has the dynamic keystore, which was the broker's only dynamic config.
-fn deleted_store_stays_deleted(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
+/// An agent replaces a value that it first sees beside a different property only when the property changes again.
+fn wait_until_properties_observed(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    for pod in cluster.brokers()? {
+        context.eventually(&format!("the properties of {pod} are in force"), || {
+            let properties = cluster.node(&pod)?.agent()?.status()?["properties"].clone();
+            wait::holds(properties["inForce"] == true, || properties.to_string())
+        })?;
+    }
+    Ok(())
+}
+
+/// Deleted configs can return only if a snapshot has them, and the broker has no others.
+fn snapshot_overrides(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
+    write_until_snapshots(cluster)?;
+    let mut keys = dynamic_keys(cluster)?;
+    keys.sort();
+    context.verify_observed("the broker has only the two overrides", keys == [KEYSTORE, THREADS], keys.join(", "))
+}
+
+fn deleted_overrides_stay_deleted(context: &CaseContext<'_>, cluster: &mut TestCluster) -> Result<()> {
     cluster.restart_kafka(BROKER)?;
-    let keys = cluster.client()?.call(&["dynamic", &cluster.node(BROKER)?.id()?.to_string()])?.concat();
-    let is_deleted = !keys.iter().any(|key| key == KEYSTORE);
-    context.verify_observed("the deleted keystore does not return after a restart", is_deleted, keys.join(", "))
+    let keys = dynamic_keys(cluster)?;
+    let are_deleted = !keys.iter().any(|key| key == KEYSTORE || key == THREADS);
+    context.verify_observed("no deleted override returns after a restart", are_deleted, keys.join(", "))
+}
+
+fn dynamic_keys(cluster: &TestCluster) -> Result<Vec<String>> {
+    Ok(cluster.client()?.call(&["dynamic", &cluster.node(BROKER)?.id()?.to_string()])?.concat())
 }
 
 fn nodes_work_with_mapping_rules(context: &CaseContext<'_>, cluster: &TestCluster) -> Result<()> {
